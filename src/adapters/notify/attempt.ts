@@ -48,6 +48,17 @@ export class Attempt {
     return secret;
   }
 
+  async readAuthorization(): Promise<{ Authorization?: string }> {
+    const token = await this.readSecret('tokenFile');
+    if (token) return { Authorization: `Bearer ${token}` };
+    const password = await this.readSecret('passwordFile');
+    if (!password) return {};
+    const credentials = Buffer.from(`${this.settings.username}:${password}`).toString('base64');
+    // A proxy may repeat the header in its error.
+    redactor.add(credentials);
+    return { Authorization: `Basic ${credentials}` };
+  }
+
   async readHttpUrl(): Promise<URL> {
     const url = URL.parse((await this.readSecret('urlFile')) ?? this.settings.url ?? '');
     if (!url || !/^https?:$/.test(url.protocol))

@@ -1,4 +1,5 @@
 // Sends a notification as a plain-text e-mail over SMTP.
+import { hostname as readHostName } from 'node:os';
 import { domainToASCII } from 'node:url';
 import { createTransport } from 'nodemailer';
 import type { Notification } from '../../core/notify/notification.ts';
@@ -10,6 +11,8 @@ const MAX_TEXT_LENGTH = 16_000;
 const MAX_RESPONSE_BYTES = 16 * 1024;
 /** Mail servers ban an address after a few failed logins within minutes. */
 const LOGIN_RETRY_MS = 3 * 60_000;
+const DOMAIN = /^(?:[a-z0-9-]+\.)+[a-z][a-z0-9-]*$/i;
+const FALLBACK_DOMAIN = 'windlass.invalid';
 
 interface SmtpError extends Error {
   readonly code?: string;
@@ -25,6 +28,7 @@ export const sendEmail: Sender = async (notification, attempt) => {
   const transport = createTransport({
     host: hostname.replace(/^\[|\]$/g, ''),
     port: Number(port) || (isTls ? 465 : 587),
+    name: chooseGreeting(readHostName(), from),
     secure: isTls,
     requireTLS: password !== null || caFile !== undefined || starttls === true,
     ignoreTLS: starttls === false,
@@ -48,14 +52,22 @@ export const sendEmail: Sender = async (notification, attempt) => {
   }
 };
 
+const getDomain = (from: string): string =>
+  domainToASCII(from.slice(from.lastIndexOf('@') + 1).replace('>', '')) || FALLBACK_DOMAIN;
+
+/** Relays refuse a greeting that names the loopback address or no domain, which is all that most hosts know of themselves. */
+export function chooseGreeting(hostName: string, from: string): string {
+  const isDomain = (name: string): boolean => DOMAIN.test(name) && !/^localhost\.|\.local(?:domain|host)?$/i.test(name);
+  return [hostName, getDomain(from)].find(isDomain) ?? FALLBACK_DOMAIN;
+}
+
 function buildMessage(notification: Notification, from: string) {
-  const domain = domainToASCII(from.slice(from.lastIndexOf('@') + 1).replace('>', '')) || 'windlass.invalid';
   return {
     // A mail program would decode text that looks like an RFC 2047 word, and show what the escaping never saw.
     subject: `[Windlass] ${formatTitle(notification).replaceAll('=?', '= ?')}`,
     text: `${[formatDetails(notification, MAX_TEXT_LENGTH), notification.url].filter(Boolean).join('\n')}\n`,
     date: new Date(notification.time),
-    messageId: `<${encodeURIComponent(notification.id)}@${domain}>`,
+    messageId: `<${encodeURIComponent(notification.id)}@${getDomain(from)}>`,
     // This keeps out-of-office replies away (RFC 3834).
     headers: { 'Auto-Submitted': 'auto-generated' },
   };

@@ -1,8 +1,7 @@
 // Publishes a notification to an ntfy topic, as plain text.
 import { isRecovery } from '../../core/notify/notification.ts';
 import { formatDetails, formatTitle } from '../../core/notify/plain-text.ts';
-import { redactor } from '../process/redact.ts';
-import type { Attempt, Sender } from './attempt.ts';
+import type { Sender } from './attempt.ts';
 import { post } from './post.ts';
 
 /** From 4,096 bytes on, ntfy treats a message as an attachment. */
@@ -19,7 +18,7 @@ export const sendNtfy: Sender = async (notification, attempt) => {
     'X-Priority': String(attempt.settings.priority?.[level] ?? PRIORITIES[level]),
     'X-Tags': TAGS[isRecovery(notification) ? 'resolved' : level],
     ...(url && { 'X-Click': encodeHeader(url) }),
-    ...(await readAuthorization(attempt)),
+    ...(await attempt.readAuthorization()),
   };
   const body = formatDetails(notification, MAX_MESSAGE_BYTES, (text) => Buffer.byteLength(text));
   return post(await attempt.readHttpUrl(), headers, body, attempt);
@@ -28,15 +27,4 @@ export const sendNtfy: Sender = async (notification, attempt) => {
 /** ntfy decodes RFC 2047 once, so text that only looks encoded is encoded too. */
 function encodeHeader(text: string): string {
   return /[^ -~]|=\?/.test(text) ? `=?UTF-8?B?${Buffer.from(text).toString('base64')}?=` : text;
-}
-
-async function readAuthorization(attempt: Attempt): Promise<{ Authorization?: string }> {
-  const token = await attempt.readSecret('tokenFile');
-  if (token) return { Authorization: `Bearer ${token}` };
-  const password = await attempt.readSecret('passwordFile');
-  if (!password) return {};
-  const credentials = Buffer.from(`${attempt.settings.username}:${password}`).toString('base64');
-  // A proxy may repeat the header in its error.
-  redactor.add(credentials);
-  return { Authorization: `Basic ${credentials}` };
 }

@@ -15,12 +15,16 @@ const PROXY_NOT_FOUND = '404 page not found';
 
 export const JSON_CONTENT = { 'Content-Type': 'application/json' };
 
-/** Follows no redirect, because the new address would get the credentials. Throws if there is no response. */
+/**
+ * Follows no redirect, because the new address would get the credentials. Throws if there is no response. `results` has
+ * the statuses to which this kind of receiver gives a meaning of its own.
+ */
 export async function post(
   url: URL,
   headers: Readonly<Record<string, string>>,
   body: string,
   attempt: Attempt,
+  results: Readonly<Record<number, SendResult>> = {},
 ): Promise<SendResult> {
   const { env, signal } = attempt;
   const createError = (problem: string): Error => new SettingsError(`the server cannot be reached: ${problem}`);
@@ -30,7 +34,7 @@ export async function post(
     { env, trust, timeoutMs: TIMEOUT_MS, createError },
   );
   try {
-    return await classifyResponse(response, attempt);
+    return results[response.statusCode ?? 0] ?? (await classifyResponse(response, attempt));
   } finally {
     response.destroy();
   }

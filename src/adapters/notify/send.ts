@@ -4,6 +4,7 @@ import type { Notification } from '../../core/notify/notification.ts';
 import type { ReceiverKind, ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
+import { sendApprise } from './apprise.ts';
 import { Attempt, type Sender, SettingsError, TIMEOUT_MS } from './attempt.ts';
 import { sendDiscord, sendSlack } from './chat.ts';
 import { sendNtfy } from './ntfy.ts';
@@ -14,6 +15,7 @@ const SENDERS: Readonly<Record<ReceiverKind, Sender>> = {
   slack: sendSlack,
   discord: sendDiscord,
   ntfy: sendNtfy,
+  apprise: sendApprise,
   email: async (notification, attempt) => (await import('./email.ts')).sendEmail(notification, attempt),
 };
 

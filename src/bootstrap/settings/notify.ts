@@ -1,6 +1,6 @@
 // Validates and parses the receivers under `notify` in windlass.yaml.
 import { resolve } from 'node:path';
-import type { ReceiverKind, ReceiverSettings } from '../../core/notify/receiver-settings.ts';
+import { isAppriseEndpoint, type ReceiverKind, type ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { formatShortValue } from '../../core/spec/validate/format-value.ts';
@@ -15,6 +15,7 @@ const KEYS_BY_KIND: Readonly<Record<ReceiverKind, readonly Key[]>> = {
   slack: ['urlFile'],
   discord: ['urlFile'],
   ntfy: ['urlFile', 'tokenFile', 'username', 'passwordFile', 'priority'],
+  apprise: ['urlFile', 'username', 'passwordFile'],
   email: ['from', 'to', 'username', 'passwordFile', 'starttls'],
 };
 const FILE_KEYS = ['urlFile', 'caFile', 'secretFile', 'tokenFile', 'passwordFile'] as const;
@@ -95,6 +96,8 @@ function* findHttpProblems({ url, urlFile, kind }: Entry): Generator<Problem> {
     yield { key: 'url', summary: 'is not an http or https URL', help: 'for a mail server, set `kind: email`' };
   else if (url && kind === 'ntfy' && URL.parse(url)?.pathname === '/')
     yield { key: 'url', summary: 'names no topic', help: 'add the topic, as in https://ntfy.example.org/TOPIC' };
+  else if (url && kind === 'apprise' && URL.canParse(url) && !isAppriseEndpoint(new URL(url)))
+    yield { key: 'url', summary: "is not Apprise's notify endpoint", help: 'write it as http://HOST:8000/notify/KEY' };
 }
 
 function* findEmailProblems({ url, from, to, starttls, passwordFile, caFile }: Entry): Generator<Problem> {

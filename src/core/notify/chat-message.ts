@@ -60,6 +60,6 @@ function formatText(notification: Notification, dialect: Dialect): string {
  * Rocket.Chat and Mattermost have no switch to turn mentions off. An `@` inside a word, as in `web@attic`, is no
  * mention of a user and stays as it is, so that commands can be copied.
  */
-function breakMentionsAndFences(text: string): string {
+export function breakMentionsAndFences(text: string): string {
   return text.replace(/(?<![a-z0-9])@|@(?=everyone|here|channel|all\b)|`(?=`)/gi, `$&${ZERO_WIDTH_SPACE}`);
 }

@@ -1,8 +1,11 @@
 // The settings of a receiver of notifications, with defaults applied and absolute paths.
 import type { NotificationLevel } from './notification.ts';
 
-export const RECEIVER_KINDS = ['webhook', 'slack', 'discord', 'ntfy', 'email'] as const;
+export const RECEIVER_KINDS = ['webhook', 'slack', 'discord', 'ntfy', 'apprise', 'email'] as const;
 export type ReceiverKind = (typeof RECEIVER_KINDS)[number];
+
+/** Apprise's other pages answer a POST too, and would take it for something else. */
+export const isAppriseEndpoint = ({ pathname }: URL): boolean => /\/notify(?:\/[\w-]{1,128})?\/?$/.test(pathname);
 
 export interface ReceiverFilter {
   /** Absent means all levels. */

@@ -1,9 +1,11 @@
 // The e-mail sender against a scripted SMTP server, for logins and for replies that a healthy sink does not give.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
 import { createServer as createTlsServer } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
+import { chooseGreeting } from '../../../src/adapters/notify/email.ts';
 import { createCertificate, send, writeTemporary } from './fixture.ts';
 
 const MAIL = { kind: 'email', from: 'windlass@example.org', to: ['a@example.org', 'b@example.org'] } as const;
@@ -68,4 +70,15 @@ it.each([
 it('gives up on a silent server at the time limit', async () => {
   const { url } = await listen({ MAIL: '' });
   expect(await send({ ...MAIL, url }, {}, { timeoutMs: 100 })).toMatchObject({ outcome: 'retry' });
+});
+
+it("greets with the host's domain name, or else the sender's", async () => {
+  const { url, commands } = await listen();
+  await send({ ...MAIL, url });
+  expect(commands[0]).toBe(`EHLO ${chooseGreeting(hostname(), MAIL.from)}`);
+  const from = 'Windlass <windlass@example.org>';
+  expect(chooseGreeting('web.example.net', from)).toBe('web.example.net');
+  for (const host of ['web', 'localhost', 'localhost.localdomain', 'pi.local', '127.0.0.1'])
+    expect(chooseGreeting(host, from)).toBe('example.org');
+  expect(chooseGreeting('web', 'root@localhost')).toBe('windlass.invalid');
 });

@@ -48,6 +48,43 @@ describe('requests', () => {
     expect(requests).toMatchObject([{ body: { text: expect.stringContaining(FAILURE.message) } }]);
   });
 
+  it.each([
+    ['discord', '/api/webhooks/1/token', '/api/v10/webhooks/1/token'],
+    ['discord', '/api/v6/webhooks/1/token', '/api/v10/webhooks/1/token'],
+    ['discord', '/api/v9/webhooks/1/token', '/api/v9/webhooks/1/token'],
+    ['slack', '/api/webhooks/1/token/slack', '/api/v10/webhooks/1/token/slack'],
+    ['slack', '/api/webhooks/token', '/api/webhooks/token'],
+  ] as const)('uses a version of Discord whose rate limit counts seconds: %s %s', async (kind, path, expected) => {
+    const { origin, requests } = await listen();
+    await send({ kind, url: origin + path });
+    expect(requests[0]?.url.pathname).toBe(expected);
+  });
+
+  it('gives Apprise plain text with its type, link, tag and login, and pings nobody', async () => {
+    const { origin, requests } = await listen();
+    const login = { username: 'ops', passwordFile: writeTemporary('the-apprise-password') };
+    const settings = { kind: 'apprise', url: `${origin}/notify/key?tag=ops`, ...login } as const;
+    const url = 'https://windlass.example.org/#/stacks/web';
+    expect(await send(settings, { url, message: '@here <!here> '.repeat(500) })).toEqual({ outcome: 'delivered' });
+    await send(settings, { status: 'resolved', level: 'info', message: '' });
+    expect(requests).toMatchObject([
+      { url: { search: '?tag=ops' }, body: { title: FAILURE.title, type: 'failure', format: 'text' } },
+      { headers: { authorization: `Basic ${btoa('ops:the-apprise-password')}` }, body: { type: 'success' } },
+    ]);
+    const { body } = requests[0]!.body as { body: string };
+    expect([body.length <= 1_700, body.endsWith(url), /@here|<!here/.test(body)]).toEqual([true, true, false]);
+  });
+
+  it('does not take it for a delivery when Apprise notified nobody, or not everyone', async () => {
+    for (const status of [204, 424]) {
+      const { origin } = await listen({ status });
+      expect(await send({ kind: 'apprise', url: `${origin}/notify` })).toMatchObject({ outcome: 'retry' });
+    }
+    const { origin, requests } = await listen();
+    const urlFile = writeTemporary(`${origin}/cfg/key`);
+    expect([(await send({ kind: 'apprise', urlFile })).outcome, requests]).toEqual(['retry', []]);
+  });
+
   it('asks Discord for a confirmation and keeps the thread', async () => {
     const { url, requests } = await listen();
     await send({ kind: 'discord', url: `${url}?thread_id=7` });

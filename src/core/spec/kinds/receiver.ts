@@ -14,7 +14,7 @@ export const Receiver = Type.Object(
   {
     name: Type.Optional(Name),
     kind: Type.Optional(
-      oneOf(RECEIVER_KINDS, { description: '`webhook`, `slack`, `discord`, `ntfy` or `email`', default: 'webhook' }),
+      oneOf(RECEIVER_KINDS, { description: '`webhook`, `slack`, `discord`, `ntfy`, `apprise` or `email`', default: 'webhook' }),
     ),
     url: Type.Optional(
       Type.String({
@@ -27,7 +27,7 @@ export const Receiver = Type.Object(
     secretFile: file('a file with the key that signs the messages of a `webhook`'),
     tokenFile: file('a file with an access token for `ntfy`'),
     username: Type.Optional(
-      Type.String({ pattern: '^[^\\u0000-\\u001f]{1,255}$', description: 'the user for `ntfy` or `email`' }),
+      Type.String({ pattern: '^[^\\u0000-\\u001f]{1,255}$', description: 'the user for `ntfy`, `apprise` or `email`' }),
     ),
     passwordFile: file('a file with the password of `username`'),
     priority: Type.Optional(
