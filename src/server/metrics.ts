@@ -62,6 +62,10 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     ['type', 'status', 'reason'],
   ),
   stack_held: defineStackGauge('Whether the stack is suspended, stopped or held.', ({ isHeld }) => [[isHeld]]),
+  image_updates_available: defineStackGauge(
+    'Services with a new image that is not deployed.',
+    ({ availableUpdates }) => [[availableUpdates || null]],
+  ),
   backup_state: defineStackGauge(
     "The current state of the stack's backups. The value is always 1.",
     ({ backup }) => (backup ? [[1, { state: backup.state }]] : []),

@@ -3,7 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { scrape, startMetricsFleet } from '../server/metrics-fleet.ts';
+import { writeTemporary } from '../adapters/notify/fixture.ts';
+import { listGrafanaQueries, scrape, startMetricsFleet } from '../server/metrics-fleet.ts';
 import { findServerProgram } from '../servers.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
@@ -32,4 +33,12 @@ it('accepts the metrics, and the rules use only metrics that exist', async () =>
 it('accepts the rules, which fire as expected', () => {
   expectAccepted(['check', 'rules', RULES]);
   expectAccepted(['test', 'rules', resolve(import.meta.dirname, 'prometheus-rules.test.yaml')]);
+});
+
+it('accepts the queries of the Grafana dashboard', () => {
+  const rules = listGrafanaQueries().map((query, index) => ({
+    record: `panel_${index}`,
+    expr: query.replaceAll('$__rate_interval', '5m'),
+  }));
+  expectAccepted(['check', 'rules', writeTemporary(JSON.stringify({ groups: [{ name: 'grafana', rules }] }))]);
 });

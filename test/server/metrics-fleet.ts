@@ -1,4 +1,5 @@
 // Starts a simulated controller whose state gives the metrics of stacks, backups and drills a value.
+import { readFileSync } from 'node:fs';
 import { vi } from 'vitest';
 import type { SimEnvironment } from '../sim/sim-environment.ts';
 import { READ_ONLY_TOKEN, startTestServer, type TestServer } from './test-server.ts';
@@ -7,6 +8,11 @@ const COMPOSE = 'services:\n  web:\n    image: windlass-test/busybox:1\n';
 
 export const scrape = async (server: TestServer): Promise<string> =>
   (await server.fetch('/metrics', { token: READ_ONLY_TOKEN })).text();
+
+export function listGrafanaQueries(): string[] {
+  const { panels } = JSON.parse(readFileSync(new URL('../../deploy/grafana-dashboard.json', import.meta.url), 'utf8'));
+  return (panels as { targets: { expr: string }[] }[]).flatMap(({ targets }) => targets.map(({ expr }) => expr));
+}
 
 /** `shop` is ready and was backed up 90 s ago. Its last drill failed, 600 s after one passed. `broken` is invalid. */
 export async function startMetricsFleet(sim: SimEnvironment): Promise<TestServer> {

@@ -15,7 +15,14 @@ import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill
 import { findInInventory } from '../../state/inventory.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { identifyStack, listStackIds, type StackSummary, summarizeStacks, withLeftBehind } from './status.ts';
+import {
+  identifyStack,
+  listStackIds,
+  type StackSummary,
+  summarizeStacks,
+  withLeftBehind,
+  withUpdates,
+} from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
@@ -76,6 +83,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     attempt: store.attempt(name),
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),
+    ...withUpdates(summary.availableUpdates),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
     serviceFiles: await listServiceFiles(ctx, name),

@@ -9,6 +9,7 @@ import { type BackupStatus, getBackupStatus } from '../../operations/backup/back
 import type { OperationContext } from '../../operations/context.ts';
 import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { requireNode } from '../nodes/node-fault.ts';
@@ -28,6 +29,8 @@ export interface StackSummary {
   readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
   readonly leftBehind?: readonly LeftBehind[];
+  /** The new images that `imageUpdates` has found and that are not deployed yet. Absent if there are none. */
+  readonly availableUpdates?: readonly AvailableUpdate[];
 }
 
 export const identifyStack = (name: string) => ({ name, project: getProjectName(name), node: getNodeName(name) });
@@ -62,8 +65,12 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     revision: store.applied(name)?.revision ?? null,
     ...describeBackups(ctx, name),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
+    ...withUpdates(listAvailableUpdates(ctx.deps, name)),
   }));
 }
+
+export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>
+  availableUpdates.length > 0 ? { availableUpdates } : {};
 
 export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
 

@@ -17,6 +17,7 @@ export interface StackMetrics {
   readonly conditions: readonly Pick<Condition, 'type' | 'status' | 'reason'>[];
   /** Whether a hold applies to the whole stack. */
   readonly isHeld: boolean;
+  readonly availableUpdates: number;
   readonly backup: { readonly state: BackupStatus['state']; readonly ageMs: number | null } | null;
   /** `ageMs` is that of the last drill that passed. */
   readonly drill: { readonly hasFailed: boolean; readonly ageMs: number | null } | null;
@@ -44,13 +45,14 @@ export function collectMetrics(ctx: OperationContext): Metrics {
     isCommitRefused: store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason)),
     stacks: listStacks(ctx)
       .filter(({ name }) => !isPseudoStack(name))
-      .map(({ name, node, conditions, holds, backup }) => {
+      .map(({ name, node, conditions, holds, backup, availableUpdates }) => {
         const drill = lastDrills.get(name);
         return {
           stack: name,
           node,
           conditions: conditions.map(({ type, status, reason }) => ({ type, status, reason })),
           isHeld: holds.some(({ service }) => service === ''),
+          availableUpdates: availableUpdates?.length ?? 0,
           backup: backup ? { state: backup.state, ageMs: getAgeMs(backup.last) } : null,
           drill: drill
             ? { hasFailed: drill.outcome === 'failed', ageMs: getAgeMs(state.stack.lastPassedDrills.get(name)) }

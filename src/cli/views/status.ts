@@ -59,7 +59,9 @@ export function formatStatuses(
       column === readyColumn ? io.paint(STYLES[row[readyColumn] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
   );
   // The table cuts long lines, and a path must stay whole.
-  const notes = statuses.flatMap((status) => formatLeftBehind(io, status).map((line) => `${status.name}: ${line}`));
+  const notes = statuses.flatMap((status) =>
+    [...formatLeftBehind(io, status), ...formatUpdates(status, nowMs)].map((line) => `${status.name}: ${line}`),
+  );
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
 }
 
@@ -68,6 +70,20 @@ function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 
   return [
     ...leftBehind.map(({ message }) => io.paint('yellow', oneLine(message))),
     `once you have dealt with that data, run \`${formatAcknowledge(name)}\``,
+  ];
+}
+
+function formatUpdates(
+  { name, availableUpdates }: Pick<StackSummary, 'name' | 'availableUpdates'>,
+  nowMs: number,
+): string[] {
+  if (!availableUpdates) return [];
+  return [
+    ...availableUpdates.map(
+      ({ service, image, digest, foundAtMs }) =>
+        `new image for ${service}: ${image} (${digest}), found ${formatAge(nowMs - foundAtMs)} ago`,
+    ),
+    `to deploy now, run \`windlass apply ${name}\``,
   ];
 }
 
@@ -96,6 +112,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
   for (const line of formatLeftBehind(io, status)) rows.push(['data', line]);
+  for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
   for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);

@@ -64,6 +64,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },
         coveredBy: [],
       });
+    if (reason === 'ImageAvailable') {
+      // No commit caused this.
+      const content = { ...describeStack(stack, 'update available'), reason, message };
+      notices.push({ content: { ...content, level: 'info', topic: 'image' }, coveredBy: [] });
+    }
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

@@ -115,6 +115,8 @@ export interface LoadedStack {
   readonly defaultedSettings?: readonly ('name' | 'files')[];
   /** The cron expression for checking the registry for moved tags. Absent unless the stack opted in. */
   readonly imageSchedule?: string;
+  /** Set if the controller only reports a new image, which then waits for `apply`. */
+  readonly onlyNotifiesOfImages?: true;
   /** If null, the controller's timeout applies. */
   readonly timeoutMs: number | null;
   /** If empty, the controller's deploy windows apply. */

@@ -25,6 +25,7 @@ export type EventReason =
   | 'ForgeRecovered'
   | 'HookResumed'
   | 'HooksLost'
+  | 'ImageAvailable'
   | 'ImageCheckFailed'
   | 'ImageCheckRecovered'
   | 'ImageFound'

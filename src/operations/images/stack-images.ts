@@ -21,13 +21,14 @@ export function selectStackImages(
   index: ObservedIndex,
   options: ImageOptions,
 ): ImageSelection {
+  const takesFindings = stack.imageSchedule && (!stack.onlyNotifiesOfImages || options.updates === 'manual');
   const input: ImageInput = {
     ...options,
     desired,
     index,
     applied: store.applied(stack.name),
     attempt: store.attempt(stack.name),
-    registry: (stack.imageSchedule && state.stack.imageChecks.get(stack.name)?.updates) || {},
+    registry: (takesFindings && state.stack.imageChecks.get(stack.name)?.updates) || {},
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],
   };
   if (!desired.swarm) return selectImages(input);

@@ -35,6 +35,7 @@ it.each([
   ['kind: discord', '{'],
   ['url: "smtp://mail"', 'url'],
   ['kind: ntfy, url: "https://example.org"', 'url'],
+  ['kind: apprise, url: "https://example.org/cfg/key"', 'url'],
   [`kind: ntfy, ${URL_KEY}, username: ops`, '{'],
   [`kind: ntfy, ${URL_KEY}, username: ops, passwordFile: f, tokenFile: g`, 'tokenFile'],
   [`${MAIL}, ${URL_KEY}`, 'url'],

@@ -3,7 +3,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { liftHolds } from '../../../src/app/stacks/holds.ts';
+import { listStacks } from '../../../src/app/stacks/status.ts';
+import { formatStatuses } from '../../../src/cli/views/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
+import type { Notification } from '../../../src/core/notify/notification.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { computeSimImageId } from '../../sim/docker/world.ts';
@@ -190,6 +193,33 @@ describe('a tag that moved in the registry', () => {
     await pass(6 * MINUTE);
     expect(sim.world.containersOf('blog').map(({ spec }) => spec.imageId)).toEqual([version('1')]);
     expect(listRuns()).toHaveLength(2);
+  });
+
+  it('is only reported and listed in the mode notify, until it is applied', async () => {
+    const fleet =
+      'apiVersion: windlass/v1\nkind: Fleet\ndefaults: { imageUpdates: { schedule: never, mode: notify } }\n';
+    await install(SCHEDULE, { 'fleet.yaml': fleet });
+    const sent: Notification[] = [];
+    const send = async (notification: Notification) => {
+      sent.push(notification);
+      return { outcome: 'delivered' };
+    };
+    Object.assign(sim.deps, { receivers: [{ name: 'ops', kind: 'webhook', send }] });
+    const listUpdates = () => listStacks(sim.ctx).find(({ name }) => name === 'shop')?.availableUpdates;
+    await startController();
+    sim.world.publish(IMAGE, '2');
+    await pass(11 * MINUTE);
+    sim.source.push({ 'stacks/shop/compose.yaml': compose(', environment: { A: b }') });
+    await pass(2 * MINUTE);
+    expect([listImages(), listRuns().length, readReady()?.status]).toEqual([[version('1')], 2, 'True']);
+    expect(sent.filter(({ topic }) => topic === 'image')).toMatchObject([
+      { status: 'notice', reason: 'ImageAvailable', stack: 'shop' },
+    ]);
+    expect(listUpdates()).toMatchObject([{ service: 'web', image: IMAGE }]);
+    const io = { width: 100, paint: (_: string, text: string) => text };
+    expect(formatStatuses(io, listStacks(sim.ctx), sim.clock.nowMs())).toContain(`shop: new image for web: ${IMAGE}`);
+    await apply();
+    expect([listImages(), listUpdates()]).toEqual([[version('2')], undefined]);
   });
 
   it('waits for the window, while the old image is healed', async () => {

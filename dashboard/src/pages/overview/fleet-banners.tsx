@@ -6,6 +6,7 @@ import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import { Banner } from '../../components/banner.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
+import { FleetUpdateBanner } from '../../components/update-banner.tsx';
 import { findCondition } from '../../status/stack-status.ts';
 
 const SOURCE_TITLES: Partial<Record<Reason, string>> = {
@@ -45,6 +46,7 @@ export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummar
           </Anchor>
         </Banner>
       )}
+      <FleetUpdateBanner stacks={stacks} />
     </>
   );
 }

@@ -11,6 +11,7 @@ import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
+import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
@@ -148,6 +149,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
           {backup.failing?.message}
         </Banner>
       )}
+      <StackUpdateBanner stack={status} />
       {runningHook && (
         <Banner
           tone="busy"

@@ -14,7 +14,10 @@ export const Receiver = Type.Object(
   {
     name: Type.Optional(Name),
     kind: Type.Optional(
-      oneOf(RECEIVER_KINDS, { description: '`webhook`, `slack`, `discord`, `ntfy`, `apprise` or `email`', default: 'webhook' }),
+      oneOf(RECEIVER_KINDS, {
+        description: '`webhook`, `slack`, `discord`, `ntfy`, `apprise` or `email`',
+        default: 'webhook',
+      }),
     ),
     url: Type.Optional(
       Type.String({

@@ -70,6 +70,12 @@ export const stackSettingFields = {
           maxLength: 200,
           description: 'a cron expression of five fields in UTC such as "0 4 * * *", or `never` to override a default',
         }),
+        mode: Type.Optional(
+          oneOf(['deploy', 'notify'], {
+            description: '`deploy` a new image, or only `notify` and leave it to `windlass apply`',
+            default: 'deploy',
+          }),
+        ),
       },
       { ...strict, description: 'when the controller checks the registry for tags that point to a new image' },
     ),

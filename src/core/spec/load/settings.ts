@@ -33,6 +33,7 @@ export type StackSettings = Pick<
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
   | 'imageSchedule'
+  | 'onlyNotifiesOfImages'
   | 'timeoutMs'
   | 'windows'
   | 'backup'
@@ -47,6 +48,8 @@ export function resolveSettings(
   const setting = <K extends keyof NonNullable<Fleet['defaults']>>(key: K) => doc?.[key] ?? defaults[key];
   const timeout = setting('timeout');
   const imageSchedule = setting('imageUpdates')?.schedule;
+  // A stack that only changes the schedule must not start to deploy in a fleet that notifies.
+  const imageMode = doc?.imageUpdates?.mode ?? defaults.imageUpdates?.mode;
   return {
     ports: doc?.ports ?? {},
     replicas: doc?.replicas ?? {},
@@ -62,6 +65,7 @@ export function resolveSettings(
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
     ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),
+    ...(imageMode === 'notify' ? { onlyNotifiesOfImages: true as const } : {}),
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
     windows: (setting('windows') ?? []).map(parseWindow),
     backup: doc?.backup ?? null,
