@@ -23,9 +23,9 @@ export interface SecretStores extends SecretProvider {
 export interface SopsFiles {
   /**
    * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits,
-   * and SECRET_REFUSED when the file is damaged or unsupported.
+   * and SECRET_REFUSED when the file is damaged or unsupported. `onSecret` gets each value that is redacted from now on.
    */
-  decrypt(path: string, bytes: Uint8Array): Promise<Uint8Array>;
+  decrypt(path: string, bytes: Uint8Array, onSecret?: (value: string) => void): Promise<Uint8Array>;
 }
 
 export interface SecretProviders extends Readonly<Partial<Record<'env' | 'file' | 'sops', SecretProvider>>> {

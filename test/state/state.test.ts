@@ -19,6 +19,7 @@ const KEYS = {
     digestAliases: 'digest-aliases/',
     builtImages: 'built-images/',
     healTimes: 'heals/',
+    keptSecrets: 'kept-secrets/',
     createdContainers: 'created/',
     stopTimes: 'stopped-at/',
     resolveMetadata: 'secrets/',
@@ -178,11 +179,13 @@ describe('clearStack', () => {
         'storage/',
         'pulled-images/',
         'digest-aliases/',
+        'kept-secrets/',
       ],
     ],
     [
       'drill-end',
       [
+        'kept-secrets/',
         'installing/',
         'created/',
         'image-check/',

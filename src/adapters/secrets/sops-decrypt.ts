@@ -12,14 +12,16 @@ const MAX_REDACTED_BYTES = 16 * 1024;
 
 export function sopsFiles(input: SopsKeysInput): SopsFiles {
   return {
-    async decrypt(path, bytes) {
+    async decrypt(path, bytes, onSecret) {
       const { content, values } = await decryptSops(input, path, bytes);
       for (const [pointer, value] of values) {
         if (value === null || value.length > MAX_REDACTED_BYTES || !isUtf8(value)) continue;
         const text = value.toString().trim();
         // sops encrypts `true` and `postgres` too. Redacting such words everywhere would make all output unreadable.
         const looksRandom = text.length >= 12 && /\d/.test(text) && /[a-z]/i.test(text) && !text.startsWith('/');
-        if (value === content || looksRandom || isSecretValue(pointer, text)) input.redactor.add(text);
+        if (value !== content && !looksRandom && !isSecretValue(pointer, text)) continue;
+        input.redactor.add(text);
+        onSecret?.(text);
       }
       return content;
     },

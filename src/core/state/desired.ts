@@ -227,6 +227,8 @@ export interface Model {
   readonly swarm?: SwarmModel;
   /** The variables that `configs` and `secrets` take their content from. Compose's output omits their values. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** The values that were registered for redaction while the stack was resolved, including those in its files. */
+  readonly secretValues?: readonly string[];
   /** By name, the hashes of networks that are current although this Compose version would recreate them. */
   readonly formerNetworkHashes?: Readonly<Record<string, string>>;
   /** The engine adapter calls this with the project's containers after each `up`, even a failed one. */

@@ -24,6 +24,7 @@ import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { findHandovers } from '../reconcile/handover.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
+import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { planDeploy } from './deploy-plan.ts';
 import type { DeployRun } from './deploy-run.ts';
@@ -88,6 +89,8 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { ctx, stacks } = options;
   const { deps } = ctx;
   const { store, clock } = deps;
+  // A failure quotes the log of a container, which may still have an earlier value.
+  if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(deps, name);
   const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();

@@ -108,7 +108,7 @@ async function recordMounts(
       kind: kind === 'secret' ? kind : 'config',
     });
     const text = Buffer.from(content).toString().trim();
-    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.deps.hide(text);
+    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.hide(text);
   }
   resolution.contextFields = { ...resolution.contextFields, overlayContent };
 }

@@ -5,6 +5,7 @@ import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { renderDeclaration } from './declaration.ts';
 import { InvalidStack } from './invalid-stack.ts';
+import { hasSecretFiles, hideKeptSecrets } from './kept-secrets.ts';
 import { hideSecrets } from './secrets.ts';
 
 export interface HideOptions {
@@ -21,11 +22,14 @@ export async function hideDeployedSecrets(
   name: string,
   options: HideOptions = {},
 ): Promise<Fault | null> {
+  const isKept = await hideKeptSecrets(ctx.deps, name);
   const desired = findInInventory(ctx.deps, name)?.desired;
   if (!desired) return null;
   // Resolving the deployed revision replaces this record.
   const attempted = ctx.deps.store.resolved(name) ?? desired;
-  const failure = await hideRevision(ctx, name, desired, desired.revision, options);
+  // Without kept values, only unchanged sources tell what the containers have.
+  const mustBeUnchanged = !isKept && options.includesLiterals === true && ctx.deps.store.applied(name) !== null;
+  const failure = await hideRevision(ctx, name, desired, desired.revision, { ...options, mustBeUnchanged });
   // A failed deploy leaves containers of its own revision, and Swarm keeps the logs of its tasks.
   const attempt = ctx.deps.store.attempt(name);
   if (!attempt || attempt.revision === desired.revision) return failure;
@@ -38,9 +42,9 @@ async function hideRevision(
   name: string,
   desired: Desired,
   revision: string,
-  { includesLiterals }: HideOptions,
+  { includesLiterals, mustBeUnchanged }: HideOptions & { readonly mustBeUnchanged?: boolean },
 ): Promise<Fault | null> {
-  const hasSecretFiles = Boolean(desired.hasPrivateEnv || desired.decrypted || desired.overlay);
+  const usesFiles = hasSecretFiles(desired);
   let failure: Fault | null = null;
   const lastUsed = deps.state.stack.resolveMetadata.get(name)?.secrets ?? [];
   let areRefsPending = lastUsed.length > 0;
@@ -50,15 +54,23 @@ async function hideRevision(
     if (!stack) throw new Fault('COMPOSE_INVALID', `stack ${name} is invalid in commit ${revision.slice(0, 12)}`);
     // References in env files are not a part of the declaration.
     const inStores = lastUsed.filter(({ scheme }) => scheme === 'store');
-    failure = await hideSecrets(deps, snapshot.listing, [...renderDeclaration(stack, snapshot).secrets, ...inStores]);
+    const refs = [...renderDeclaration(stack, snapshot).secrets, ...inStores];
+    failure = await hideSecrets(deps, snapshot.listing, refs);
     areRefsPending = false;
+    if (!includesLiterals && !usesFiles) return failure;
+    const isCompared = mustBeUnchanged && (usesFiles || refs.length > 0);
     // The content of a Swarm secret is read only together with the secret references.
-    const closed = !desired.swarm || failure !== null;
-    if (includesLiterals || hasSecretFiles || desired.swarm)
-      await (await resolver.resolve(stack, snapshot, undefined, { closed })).modelText();
+    const closed = !(desired.swarm || isCompared) || failure !== null;
+    const resolved = await resolver.resolve(stack, snapshot, undefined, { closed });
+    await resolved.modelText();
+    if (isCompared && resolved.desired.digest !== desired.digest)
+      failure ??= new Fault(
+        'SECRET_MISSING',
+        'a secret or host file has changed since the last deploy, and the earlier values were not kept; the next deploy ends this',
+      );
   } catch (error) {
     if (!(error instanceof InvalidStack || error instanceof Fault)) throw error;
-    if (areRefsPending || hasSecretFiles || desired.swarm)
+    if (areRefsPending || usesFiles)
       failure ??= error instanceof Fault ? error : new Fault('COMPOSE_INVALID', error.message);
   }
   return failure;

@@ -39,7 +39,8 @@ export async function runPipeline(
   await requireOverlay(deps);
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
-  for (const [name, value] of Object.entries(declaration.environment)) if (isSecretValue(name, value)) deps.hide(value);
+  for (const [name, value] of Object.entries(declaration.environment))
+    if (isSecretValue(name, value)) resolution.hide(value);
   const declared: ProjectContext = {
     ...identity,
     stack: stack.name,
@@ -78,7 +79,7 @@ export async function runPipeline(
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
   const text = substituteSecrets(context, closed, open);
-  for (const value of findSecretValues(JSON.parse(text))) deps.hide(value);
+  for (const value of findSecretValues(JSON.parse(text))) resolution.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
   const unmasked = buildDesired(
@@ -114,7 +115,11 @@ export async function runPipeline(
   );
   const mintsSecrets = secrets.some(({ policy }) => policy !== null);
   return {
-    model: translated ? { ...model, swarm: translated.swarm } : model,
+    model: {
+      ...model,
+      ...(translated && { swarm: translated.swarm }),
+      secretValues: [...new Set([...values.values(), ...resolution.hiddenValues])],
+    },
     result: {
       desired,
       unminted,

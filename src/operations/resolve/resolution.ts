@@ -51,6 +51,8 @@ export class Resolution implements ResolveRequest {
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
   readonly secretValues = new Set<string>();
+  /** All that `hide` has registered. */
+  readonly hiddenValues = new Set<string>();
   /** The references to external stores in the env files. */
   readonly storeSecrets: SecretRef[] = [];
   /** Private values that are hidden in the model's fields, but not in other text. */
@@ -94,10 +96,16 @@ export class Resolution implements ResolveRequest {
     return stat;
   }
 
+  /** Keeps a value out of all output, for as long as a container that gets it exists. */
+  hide(value: string): void {
+    this.hiddenValues.add(value);
+    this.deps.hide(value);
+  }
+
   /** Keeps a value out of all output and out of the stored result. */
   addSecret(value: string): void {
     this.secretValues.add(value);
-    this.deps.hide(value);
+    this.hide(value);
   }
 
   warn(finding: Finding): void {

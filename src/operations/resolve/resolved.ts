@@ -15,7 +15,12 @@ export interface Resolved {
   readonly hostFiles: readonly HostFile[];
   /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
   readonly diagnostics: readonly Diagnostic[];
-  /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
+  /** Stores the secret values for later redaction, before containers get them. Returns whether that worked. */
+  keepSecrets(signal?: AbortSignal): Promise<boolean>;
+  /**
+   * For the engine, so it keeps the secrets. Resolves again when the text is no longer in memory. Throws
+   * VAULT_SECRET_MISSING while a secret is unminted.
+   */
   model(signal?: AbortSignal): Promise<Model>;
   /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */
   readonly unpinned?: Resolved;

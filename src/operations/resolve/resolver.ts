@@ -12,6 +12,7 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
+import { keepSecrets } from './kept-secrets.ts';
 import { runPipeline } from './pipeline.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import type { Resolved } from './resolved.ts';
@@ -92,6 +93,7 @@ export class Resolver {
       latest = fresh.result;
       return fresh.model;
     };
+    const keep = ({ secretValues = [] }: Model): Promise<boolean> => keepSecrets(this.#deps, stack.name, secretValues);
     const { state } = this.#deps;
     const { desired, unminted, planDigest, secrets, hostFiles, diagnostics } = result;
     return {
@@ -101,14 +103,17 @@ export class Resolver {
       secrets,
       hostFiles,
       diagnostics,
+      keepSecrets: async (signal) => keep(await loadModel(signal)),
       async model(signal) {
         if (unminted.length > 0)
           throw new Fault(
             'VAULT_SECRET_MISSING',
             `stack ${stack.name} has secrets that are not generated until it is deployed: ${unminted.map(({ key }) => key).join(', ')}`,
           );
+        const model = await loadModel(signal);
+        await keep(model);
         return {
-          ...(await loadModel(signal)),
+          ...model,
           formerNetworkHashes: Object.fromEntries(
             desired.networks.flatMap(({ name, formerHash }) => (formerHash ? [[name, formerHash]] : [])),
           ),
@@ -134,6 +139,7 @@ export class Resolver {
     const { result, model } = await this.#slots.run(() => this.#runPipeline(resolution));
     const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
     if (errors.length > 0) throw new InvalidStack(errors);
+    await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
     return { desired: result.desired, model };
   }
 

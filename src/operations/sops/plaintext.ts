@@ -18,9 +18,14 @@ export const getDecryptedDir = (stateDir: string, stack: string): string =>
 export const digestCiphertext = (bytes: Uint8Array, executable: boolean): string =>
   createHash('sha256').update(`${executable}\0`).update(bytes).digest('hex');
 
-export async function decryptFile({ providers }: Dependencies, name: string, bytes: Uint8Array): Promise<Uint8Array> {
+export async function decryptFile(
+  { providers }: Dependencies,
+  name: string,
+  bytes: Uint8Array,
+  onSecret?: (value: string) => void,
+): Promise<Uint8Array> {
   if (!providers?.sopsFiles) throw new Fault('SECRET_REFUSED', `cannot decrypt ${name}: SOPS is not available here`);
-  return providers.sopsFiles.decrypt(name, bytes);
+  return providers.sopsFiles.decrypt(name, bytes, onSecret);
 }
 
 /** Plaintext files that were deleted or edited since they were written. This costs one `lstat` per file and needs no key. */

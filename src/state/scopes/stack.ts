@@ -15,6 +15,7 @@ import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule }
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
 import type { BuiltImage, ImageCheck } from '../records/images.ts';
+import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
 import type { ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
@@ -51,6 +52,8 @@ export function defineStackScope(store: StateStore) {
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */
     stopTimes: define<StopTimes>('stopped-at/'),
+    /** It survives an uninstall, because containers can. */
+    keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
 
     /** Edited files that are already repaired, but whose containers have yet to be recreated. */

@@ -50,6 +50,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const conflict = await findConflictFault(deps, evaluated);
       if (conflict) throw conflict;
       await recordPreexistingFiles(stackCtx, evaluated);
+      // A running container reads a changed file without being created again.
+      if (deps.envelope && evaluated.resolved.desired.decrypted) await evaluated.resolved.keepSecrets(ctx.signal);
       await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true });
     },
   };

@@ -13,6 +13,7 @@ import { isRecorded } from '../../reconcile/needs-work.ts';
 import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { deleteOutdatedRollback, finishImageRollback } from '../rollback.ts';
 import { removeRetainedFiles } from './materialize.ts';
@@ -84,6 +85,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
         await recordWritableFiles(stackCtx.deps, evaluated, { deployed: true });
       }
       await runtime.finishDeploy(evaluated, ctx);
+      await pruneKeptSecrets(run.deps, evaluated, ctx.signal);
       for (const message of evaluated.resolved.desired.secretWarnings ?? []) {
         if (before?.desired.digest === evaluated.resolved.desired.digest) break;
         const revision = evaluated.snapshot.revision.commit;

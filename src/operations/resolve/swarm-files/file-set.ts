@@ -57,7 +57,7 @@ export class FileSet {
     const { bytes, committed, isDecrypted } = content;
     this.#checkSize(declaration, content);
     const text = kind === 'secret' ? Buffer.from(bytes).toString().trim() : '';
-    if (committed === null && text.length >= MIN_SECRET_LENGTH) this.#resolution.deps.hide(text);
+    if (committed === null && text.length >= MIN_SECRET_LENGTH) this.#resolution.hide(text);
     // Ciphertext reveals nothing either, and unlike the salt it survives the loss of the state folder.
     const publicBytes = isDecrypted || kind === 'config' ? committed : null;
     const labeled = this.#label(declaration);

@@ -13,6 +13,7 @@ import {
 } from '../../../core/swarm/service-report.ts';
 import { getServiceKey, hasEnded } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
+import { hideKeptSecrets } from '../../resolve/kept-secrets.ts';
 import type { LogRequest } from '../control-types.ts';
 import { LogMerger, type LogSource } from '../merge-logs.ts';
 
@@ -94,6 +95,8 @@ async function followLogs(
   let sources = first;
   try {
     for (;;) {
+      // Another process may have deployed the new tasks with other secrets.
+      await hideKeptSecrets(ctx.deps, request.stack);
       for (const source of sources) {
         if (streams.has(source.task.ID)) continue;
         const stream = new AbortController();

@@ -1,0 +1,98 @@
+// Keeps the secret values that containers get, so that any later process can redact them while such a container exists.
+// A container's log outlives a rotation in the vault, a SOPS file, the overlay or an external store.
+
+import { Fault } from '../../core/fault.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { listServices } from '../../core/swarm/service-report.ts';
+import type { Envelope } from '../../ports/vault.ts';
+import type { KeptSecrets } from '../../state/records/kept-secrets.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+
+type KeepingPorts = Pick<Dependencies, 'state' | 'envelope' | 'hide'>;
+
+const NOTHING_KEPT: KeptSecrets = { versions: [], coversDeployed: false };
+
+export const hasSecretFiles = ({ hasPrivateEnv, decrypted, overlay, swarm }: Desired): boolean =>
+  Boolean(hasPrivateEnv || decrypted || overlay || swarm);
+
+/** The IDs of the versions that this process already redacts. */
+const hiddenVersions = new WeakMap<Envelope, Set<string>>();
+
+function getHiddenVersions(envelope: Envelope): Set<string> {
+  const ids = hiddenVersions.get(envelope) ?? new Set();
+  hiddenVersions.set(envelope, ids);
+  return ids;
+}
+
+/** An unusable key must not stop a deploy that needs it for nothing else. The stack's logs are withheld instead. */
+async function ignoreFault<Result>(work: () => Promise<Result>): Promise<Result | null> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof Fault) return null;
+    throw error;
+  }
+}
+
+/** Call it before a container gets the values. Returns whether they are kept. */
+export async function keepSecrets(
+  { state, envelope }: KeepingPorts,
+  stack: string,
+  values: readonly string[],
+): Promise<boolean> {
+  if (!envelope || values.length === 0) return true;
+  const { keptSecrets } = state.stack;
+  const version = await ignoreFault(async () => {
+    const [recipient, text] = [await envelope.recipient(), JSON.stringify([...values].sort())];
+    const id = digestParts(state.controller.salt.get() ?? '', recipient, text);
+    const known = keptSecrets.get(stack)?.versions.find((candidate) => candidate.id === id);
+    return { id, sealed: known?.sealed ?? (await envelope.seal([recipient], text)) };
+  });
+  const kept = keptSecrets.get(stack) ?? NOTHING_KEPT;
+  if (version === null) {
+    keptSecrets.put(stack, { ...kept, coversDeployed: false });
+    return false;
+  }
+  getHiddenVersions(envelope).add(version.id);
+  keptSecrets.put(stack, { ...kept, versions: [...kept.versions.filter(({ id }) => id !== version.id), version] });
+  return true;
+}
+
+/** Registers all kept values for redaction. Returns whether they include those of the deployed version. */
+export async function hideKeptSecrets({ state, envelope, hide }: KeepingPorts, stack: string): Promise<boolean> {
+  if (!envelope) return false;
+  const { versions, coversDeployed } = state.stack.keptSecrets.get(stack) ?? NOTHING_KEPT;
+  const hidden = getHiddenVersions(envelope);
+  for (const { id, sealed } of versions) {
+    const text = hidden.has(id) ? null : await ignoreFault(() => envelope.open(sealed));
+    if (text === null) continue;
+    for (const value of JSON.parse(text) as readonly string[]) hide(value);
+    hidden.add(id);
+  }
+  return coversDeployed && versions.every(({ id }) => hidden.has(id));
+}
+
+/** Call it at the end of a successful deploy, before that is recorded. It deletes the versions whose holders are all gone. */
+export async function pruneKeptSecrets(
+  { state, store, envelope }: Dependencies,
+  { name, resolved, index }: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<void> {
+  const { keptSecrets } = state.stack;
+  const { desired } = resolved;
+  const before = keptSecrets.get(name);
+  if (!envelope || (before === null && resolved.secrets.length === 0 && !hasSecretFiles(desired))) return;
+  // A takeover or a changed file may have needed no new container, and then nothing has kept the values yet.
+  const isKept = before?.coversDeployed === true && store.applied(name)?.desired.digest === desired.digest;
+  const coversDeployed = isKept || ((await ignoreFault(() => resolved.keepSecrets(signal))) ?? false);
+  // The ended tasks of a Swarm service have logs too.
+  const existing = desired.swarm
+    ? listServices(index.observed.swarm, desired.project).map(({ ID }) => ID)
+    : (index.containers.get(desired.project) ?? []).map(({ id }) => id);
+  const versions = (keptSecrets.get(name)?.versions ?? [])
+    .filter(({ holders }) => holders?.some((id) => existing.includes(id)) ?? true)
+    .map((version) => ({ holders: existing, ...version }));
+  keptSecrets.put(name, { versions, coversDeployed });
+}

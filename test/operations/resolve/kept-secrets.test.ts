@@ -1,0 +1,171 @@
+// A secret stays redacted while a container that got it exists, whatever has happened to its source.
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { createSopsSecretProvider } from '../../../src/adapters/secrets/sops.ts';
+import { sopsFiles } from '../../../src/adapters/secrets/sops-decrypt.ts';
+import { createSecretStores } from '../../../src/adapters/secrets/store.ts';
+import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
+import { openVault } from '../../../src/adapters/vault/embedded.ts';
+import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
+import { App } from '../../../src/app/app.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import { sealSops } from '../../adapters/secrets/sops-encoder.ts';
+import { QUIET_CALL } from '../../app/quiet-call.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const [FIRST, SECOND, THIRD] = ['first-8d7f6a5b4c3d', 'second-1a2b3c4d5e6f', 'third-9e8d7c6b5a4f'];
+const sopsKey = await generateX25519Identity();
+const recipients = [await identityToRecipient(sopsKey)];
+
+let sim: SimEnvironment;
+let host: string;
+let vault: ReturnType<typeof openVault> | undefined;
+
+/** Starts a new process, which knows no secret. */
+function restart(): void {
+  vault?.close();
+  sim.useOverlay(host);
+  sim.hidden.length = 0;
+  const redactor = { add: sim.deps.hide };
+  const identity = openAgeIdentity({ directory: sim.dir, redactor });
+  const envelope = createAgeEnvelope(identity);
+  const keys = { env: {}, identity: () => sopsKey, redactor };
+  const stores = { pass: { command: ['cat', join(host, 'store')] } };
+  vault = openVault({ directory: sim.dir, identity, clock: sim.clock, redactor });
+  sim.deps = {
+    ...sim.deps,
+    envelope,
+    vault,
+    providers: {
+      sops: createSopsSecretProvider({ ...keys, blob: (oid, maxBytes) => sim.source.blob(oid, maxBytes) }),
+      sopsFiles: sopsFiles(keys),
+      store: createSecretStores({
+        stores,
+        env: process.env,
+        envelope,
+        cache: sim.deps.state.controller.storeSecrets,
+        redactor,
+      }),
+    },
+    settings: { ...sim.deps.settings, secretSchemes: ['pass'] },
+  };
+  sim.ctx = new OperationContext(sim.deps);
+}
+
+const push = (path: string, text: string) => sim.source.push({ [`stacks/shop/${path}`]: text });
+const writeHost = (path: string, text: string) => writeFileSync(join(host, path), text);
+const encrypt = async (value: string) => (await sealSops({ password: value }, { recipients, format: 'json' })).text;
+const apply = async () => expect((await sim.apply())?.failures).toEqual(new Map());
+
+function declare(service: string, stack = '', rest = ''): void {
+  const command = 'command: [sh, -c, "echo $PASSWORD; sleep infinity"]';
+  push('compose.yaml', `services: { web: { image: "windlass-test/busybox:1", ${service || command} } }\n${rest}`);
+  push('stack.yaml', `{ apiVersion: windlass/v1, kind: Stack, ${stack} }`);
+}
+
+async function readLogs(): Promise<readonly string[]> {
+  restart();
+  const lines: string[] = [];
+  const input = { stack: 'shop', tail: 10, follow: false, requiresRedaction: true };
+  await sim.run(new App(sim.deps).stacks.logs(input, { ...QUIET_CALL, onItem: ({ line }) => void lines.push(line) }));
+  return lines;
+}
+
+const VAULT = 'vars: { PASSWORD: "ref+vault://password" }';
+const setInVault = (value: string) => sim.deps.vault!.put('password', 'fleet', value);
+
+beforeEach(() => {
+  sim = new SimEnvironment();
+  host = join(sim.dir, 'checkout');
+  mkdirSync(join(host, 'stacks/shop'), { recursive: true });
+  vault = undefined;
+  restart();
+});
+afterEach(() => {
+  vault?.close();
+  sim.dispose();
+});
+
+it.each<[string, () => void, (value: string) => unknown]>([
+  ['the vault', () => declare('', VAULT), setInVault],
+  [
+    'an external store',
+    () => declare('', 'vars: { PASSWORD: "pass://shop" }'),
+    async (value) => {
+      writeHost('store', value);
+      if (value !== FIRST) await new App(sim.deps).vault.refresh({}, QUIET_CALL);
+    },
+  ],
+  ['an env file in the overlay', () => declare(''), (value) => writeHost('stacks/shop/.env', `PASSWORD=${value}\n`)],
+  [
+    'a secret file in the overlay',
+    () => declare('secrets: [key]', '', 'secrets: { key: { file: key } }'),
+    (value) => writeHost('stacks/shop/key', value),
+  ],
+  [
+    'a SOPS file in the overlay',
+    () => declare('volumes: ["./key.json:/key.json:ro"]'),
+    async (value) => writeHost('stacks/shop/key.json', await encrypt(value)),
+  ],
+])('redacts the earlier value from %s in a new process, until its container is replaced', async (_, prepare, set) => {
+  prepare();
+  await set(FIRST);
+  await apply();
+  await set(SECOND);
+  expect((await readLogs()).join()).not.toContain(FIRST);
+  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
+
+  await apply();
+  await set(THIRD);
+  await readLogs();
+  expect([FIRST, SECOND].map(sim.deps.redact)).toEqual([FIRST, '[redacted]']);
+  const state = readdirSync(sim.dir, { withFileTypes: true }).filter((entry) => entry.isFile());
+  expect(state.filter(({ name }) => readFileSync(join(sim.dir, name)).includes(SECOND))).toEqual([]);
+});
+
+it('redacts the values of earlier commits while a container outlives its changed SOPS file', async () => {
+  declare('volumes: ["./conf:/conf:ro"], x-windlass: { onFileChange: ignore }');
+  const ids = new Set<string | undefined>();
+  for (const value of [FIRST, SECOND, THIRD]) {
+    push('conf/key.json', await encrypt(value));
+    await apply();
+    ids.add(sim.world.containersOf('shop')[0]?.id);
+  }
+  await readLogs();
+  expect([ids.size, sim.deps.redact(`${FIRST} ${SECOND}`)]).toEqual([1, '[redacted] [redacted]']);
+});
+
+it('redacts the logs of the ended tasks of a Swarm service', async () => {
+  declare('', 'runtime: swarm, vars: { PASSWORD: "ref+sops://stacks/shop/key.json#password" }');
+  for (const value of [FIRST, SECOND, THIRD]) {
+    push('key.json', await encrypt(value));
+    await apply();
+  }
+  expect(await readLogs()).toEqual(['[redacted]', '[redacted]', '[redacted]']);
+});
+
+it.each<[string, () => void]>([
+  ['an earlier version deployed them', () => sim.deps.state.stack.keptSecrets.delete('shop')],
+  ['their key is lost', () => rmSync(join(sim.dir, 'age.key'))],
+])('withholds the logs from a rotation until the next deploy if %s', async (_, forget) => {
+  declare('');
+  writeHost('stacks/shop/.env', `PASSWORD=${FIRST}\n`);
+  await apply();
+  forget();
+  expect(await readLogs()).toEqual(['[redacted]']);
+  writeHost('stacks/shop/.env', `PASSWORD=${SECOND}\n`);
+  await expect(readLogs()).rejects.toMatchObject({ code: 'SECRET_MISSING' });
+  await apply();
+  writeHost('stacks/shop/.env', `PASSWORD=${THIRD}\n`);
+  expect(await readLogs()).toEqual(['[redacted]']);
+});
+
+it('deploys although the key is unusable', async () => {
+  writeFileSync(join(sim.dir, 'age.key'), 'damaged', { mode: 0o600 });
+  declare('');
+  writeHost('stacks/shop/.env', `PASSWORD=${FIRST}\n`);
+  await apply();
+  expect(await readLogs()).toEqual(['[redacted]']);
+});
