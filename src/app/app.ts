@@ -7,6 +7,7 @@ import { acceptArchiveStore } from './backups/accept.ts';
 import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
+import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
 import { listArchives, showArchive } from './backups/list.ts';
 import { pruneArchives, removeArchives } from './backups/remove.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
@@ -143,6 +144,8 @@ export class App {
       timeline: expose(ctx, listTimelines),
       coverage: expose(ctx, listCoverage),
       show: exposeDetailed(ctx, showArchive),
+      listFiles: expose(ctx, listArchivedFiles),
+      extract: expose(ctx, extractArchivedFiles),
       verify: expose(ctx, thenPublish(verifyArchives)),
       drill: expose(ctx, thenPublish(drillStack)),
       prune: exposeDetailed(ctx, thenPublish(pruneArchives, { force: true })),

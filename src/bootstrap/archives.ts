@@ -8,6 +8,7 @@ import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { streamRegularFile, writeStreamAtomically } from '../adapters/files/stream-file.ts';
+import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import { ResticRepository } from '../adapters/restic/repository.ts';
@@ -80,6 +81,7 @@ export function openArchiveBackend(
     ...(place === undefined || place.kind === 'dir' ? { directory } : {}),
     replicas,
     repository,
+    files: archivedFiles,
     sign: (bytes) => key().sign(bytes),
     check,
     exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),

@@ -4,6 +4,7 @@ import type { Command } from './command.ts';
 import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { coverage } from './commands/backups/coverage.ts';
+import { extractFiles, listFiles } from './commands/backups/files.ts';
 import * as backupsRemove from './commands/backups/remove.ts';
 import * as replicas from './commands/backups/replicas.ts';
 import * as backupsTransfer from './commands/backups/transfer.ts';
@@ -91,6 +92,8 @@ export const COMMANDS: readonly Command[] = [
   backups.backup,
   backups.list,
   backups.show,
+  listFiles,
+  extractFiles,
   coverage,
   verifyBackups,
   backups.drill,

@@ -34,7 +34,20 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
     files: fencePort(files, { unfenced: ['conflicts', 'changed', 'scratch', 'edited', 'listUntracked', 'exists'] }),
     plaintextFiles: fencePort(plaintextFiles, { unfenced: ['fingerprint'] }),
     payloads:
-      payloads && fencePort(payloads, { unfenced: ['read', 'inspectVolume', 'volumeSizeBytes', 'findDisk', 'close'] }),
+      payloads &&
+      fencePort(payloads, {
+        unfenced: [
+          'read',
+          'inspectVolume',
+          'volumeSizeBytes',
+          'findDisk',
+          'measureData',
+          'findReadObstacle',
+          'findWriteObstacle',
+          'findOwnerLimit',
+          'close',
+        ],
+      }),
     vault: vault && fencePort(vault, { unfenced: ['find', 'mark', 'list', 'check'] }),
     net: fencePort(net, { unfenced: ['lookup'] }),
   };

@@ -1,6 +1,8 @@
 // The archive stores of a controller, and the keys that sign and verify their manifests.
+
 import type { ArchiveStore } from './archive-store.ts';
 import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
+import type { ArchivedFiles } from './archived-files.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {
@@ -39,6 +41,8 @@ export interface ArchiveBackend {
   readonly replicas?: readonly Replica[];
   /** The restic repository, for stacks that choose to store their payloads there. */
   readonly repository?: BlobRepository | null;
+  /** Absent if the payloads are not real tars, as in a simulation. */
+  readonly files?: ArchivedFiles;
   /** Returns one line with the controller's public key and the signature. Creates the key on first use. */
   sign(bytes: Uint8Array): string;
   /**

@@ -24,6 +24,8 @@ export interface DataMover {
   ): Promise<MoveMethod | { readonly obstacle: string }>;
   /** A volume is `missing` after its contents were renamed away. Throws PAYLOAD_MISSING if it does not exist at all. */
   findContents(location: DataLocation, signal: AbortSignal): Promise<DataContents>;
+  /** Returns the disk space that the data takes, which is 0 if it does not exist. Returns null if it cannot be measured. */
+  measureData(location: DataLocation, signal: AbortSignal): Promise<number | null>;
   /** Deletes the contents of a volume or folder, or deletes a file. Succeeds if there is nothing to delete. */
   clearData(location: DataLocation, signal: AbortSignal): Promise<void>;
   /** Clears a folder or file and removes its own entry too. */

@@ -1,7 +1,7 @@
 // Reads a volume or folder as a tar stream, and restores such a stream into a new target, which it then verifies.
 // An incomplete read fails, and a live volume is never written to.
 import type { PayloadRecord } from '../core/archive/payload.ts';
-import type { DataMover } from './data-mover.ts';
+import type { DataLocation, DataMover } from './data-mover.ts';
 
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
@@ -132,6 +132,19 @@ export interface Disk {
   /** A path on the file system, for use in messages. */
   readonly path: string;
   readonly freeBytes: number;
+  /** Where the file system is mounted above `path`, if that is known. */
+  readonly mountPoint?: string | undefined;
+}
+
+/** The owners that a process without root can give to a file. */
+export interface OwnerLimit {
+  readonly uid: number;
+  readonly gids: readonly number[];
+}
+
+export interface ReadCheckOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude'> {
+  /** Also requires that a copy of the data could keep its owners. */
+  readonly mustOwn?: boolean;
 }
 
 export interface Payloads extends DataMover {
@@ -146,6 +159,12 @@ export interface Payloads extends DataMover {
   fingerprint?(source: PayloadSource, options: StagePayloadOptions): Promise<PayloadFingerprint | null>;
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
+  /** Returns why `read` would fail for lack of access or of the data itself, or null. It reads no content. */
+  findReadObstacle?(source: PayloadSource, options: ReadCheckOptions): Promise<string | null>;
+  /** Returns why the contents of a location, which need not exist, may not be replaced, or null. */
+  findWriteObstacle?(location: DataLocation, signal: AbortSignal): Promise<string | null>;
+  /** Returns the only owners that `write` can give to the contents of a folder, or null if it can give any. */
+  findOwnerLimit?(signal: AbortSignal): Promise<OwnerLimit | null>;
   /**
    * Creates the target, validates and extracts the blob, and verifies the result. `open` may be called more than once,
    * and must restart the stream each time. A failure removes the target.

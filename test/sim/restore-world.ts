@@ -134,7 +134,7 @@ export class RestoreWorld {
     const { process } = this;
     const { deps } = this.sim;
     const reads =
-      /^(find|mark|list|read|inspectVolume|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
+      /^(find|mark|list|read|inspectVolume|measureData|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
     const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
     const guardNode = (node: string, ports: NodePorts): NodePorts => ({
       ...ports,
@@ -266,7 +266,7 @@ export class RestoreWorld {
       inspectVolume,
       volumeSizeBytes: async () => 3 * 1024 * 1024,
       findDisk: async (where) => {
-        if (where === 'volumes') return this.disks.volumes;
+        if (where === 'volumes' || where.folder.startsWith('/v/')) return this.disks.volumes;
         const mountPoints = [...this.mounted.keys()].filter((folder) => `${where.folder}/`.startsWith(`${folder}/`));
         const longest = mountPoints.sort((a, b) => b.length - a.length)[0];
         return longest === undefined ? this.disks.folders : (this.mounted.get(longest) ?? null);

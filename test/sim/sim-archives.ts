@@ -97,6 +97,7 @@ export class SimArchives {
       write: refuse,
       findMoveMethod: async () => 'rename',
       findContents: refuse,
+      measureData: async () => null,
       clearData: refuse,
       removePath: refuse,
       renameData: refuse,

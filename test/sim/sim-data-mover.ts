@@ -9,6 +9,8 @@ export class SimDataMover {
   method: MoveMethod | 'refused' | 'none' = 'rename';
   /** The volumes whose directory has been renamed away. */
   readonly renamedAway = new Set<string>();
+  /** The size of every folder. */
+  folderBytes = 0;
   readonly readOnly = new Set<string>();
   readonly #data: Map<string, string>;
   readonly #exists: (volume: string) => boolean;
@@ -64,6 +66,7 @@ export class SimDataMover {
             ? 'copy'
             : 'rename',
       findContents,
+      measureData: async (location) => (location.kind === 'volume' ? null : this.folderBytes),
       async clearData(location) {
         if (location.kind === 'volume' && readOnly.has(location.name)) throw new Fault('PAYLOAD_FAILED', 'read-only');
         if (location.kind === 'volume') data.delete(location.name);

@@ -1,4 +1,5 @@
 // The file system that holds an engine's volumes and mounted folders.
+import { isWithin } from '../../core/paths.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import type { FolderPair } from './matching-paths.ts';
 
@@ -18,7 +19,8 @@ export interface DataHost {
   findRealPath(path: string): Promise<string | null>;
   /** A folder that may not be listed is not empty. */
   isEmptyFolder(path: string): Promise<boolean>;
-  mayWrite(path: string): Promise<boolean>;
+  /** Returns null if this process may write to the path, or if it does not exist. */
+  findWriteRefusal(path: string): Promise<'denied' | 'read-only' | null>;
   /** Lists the mount points at or below a real path. */
   listMountPoints(path: string): Promise<readonly string[]>;
   /** Whether the folders of the engine's volumes can be renamed and cleared by their paths. */
@@ -45,3 +47,7 @@ export const parseMountPoints = (table: string): readonly string[] =>
     .split('\n')
     .map((line) => line.split(' ')[4] ?? '')
     .map((field) => field.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8))));
+
+/** Returns the innermost of the mount points that holds a real path. */
+export const findMountPoint = (mountPoints: readonly string[], path: string): string | undefined =>
+  mountPoints.toSorted((a, b) => b.length - a.length).find((mountPoint) => isWithin(path, mountPoint));

@@ -1,7 +1,7 @@
 // Replaces the contents of volumes, folders and files: by a rename on the host, or by a verified copy through tar.
 
 import { dirname } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { type DataLocation, type DataMover, describeLocation, type OnCopyProgress } from '../../ports/data-mover.ts';
 import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
@@ -161,6 +161,18 @@ export function openDataMover(options: DataMoverOptions): DataMover {
         glob,
       );
     },
+    async measureData(location, signal) {
+      if (location.kind === 'volume' && (await volumes.find(location.name, signal)) === null) return 0;
+      const path = await findHostPath(location, signal);
+      const facts = path === null ? undefined : await host.inspect(path);
+      if (facts !== undefined && facts?.kind !== 'directory') return facts?.sizeBytes ?? 0;
+      const isOnHost = path !== null && (await prefersHost(signal));
+      const output = await (isOnHost ? host.openPair(path, path) : openHelperPair(location, null, signal))
+        .then((pair) => pair.run(['du', '-s', '-k', '.']))
+        .catch(ignoreCodes('PAYLOAD_FAILED', 'PAYLOAD_NO_WAY'));
+      const kibibytes = /^(\d+)\s/.exec(output ?? '')?.[1];
+      return kibibytes === undefined ? null : Number(kibibytes) * 1024;
+    },
     async copyMatches(from, to, globs, signal) {
       const [source, target] = [await findHostPath(from, signal), await findHostPath(to, signal)];
       if (source !== null && target !== null) {
@@ -193,7 +205,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
       const mountPoints = await host.listMountPoints(path);
       const nested = mountPoints.find((mountPoint) => mountPoint !== path);
       if (nested !== undefined) return { obstacle: `another file system is mounted at ${nested}` };
-      const mayWrite = await host.mayWrite(path);
+      const mayWrite = (await host.findWriteRefusal(path)) !== 'denied';
       return mountPoints.length === 0 && (mayWrite || location.kind === 'file') ? 'rename' : 'copy';
     },
     async findContents(location, signal) {

@@ -20,7 +20,7 @@ import type { Disk } from '../../ports/payloads.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
-import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
+import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
 import { findEngineDataRoot } from './engine-data-root.ts';
 
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
@@ -56,18 +56,12 @@ export function openLocalDataHost(
         (entries) => entries.length === 0,
         (error: unknown) => (isDenied(error) ? false : Promise.reject(error)),
       ),
-    mayWrite: (path) =>
+    findWriteRefusal: (path) =>
       access(path, constants.W_OK).then(
-        () => true,
-        (error: unknown) => !isDenied(error),
+        () => null,
+        (error: unknown) => (getErrorCode(error) === 'EROFS' ? 'read-only' : isDenied(error) ? 'denied' : null),
       ),
-    async listMountPoints(path) {
-      // A system without /proc reports none.
-      const table = await readFile('/proc/self/mountinfo', 'utf8').catch((error: unknown) =>
-        getErrorCode(error) === 'ENOENT' ? '' : Promise.reject(error),
-      );
-      return parseMountPoints(table).filter((mountPoint) => isWithin(mountPoint, path));
-    },
+    listMountPoints: async (path) => (await readMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
     reachesVolumes: async () => mayTouchVolumes && (await findEngineDataRoot(client, signal)) !== null,
     async findDisk(location) {
       if (location !== 'volumes') return await inspectDisk(location.folder);
@@ -103,6 +97,12 @@ export function openLocalDataHost(
   };
 }
 
+/** A system without /proc reports none. */
+const readMountPoints = (): Promise<readonly string[]> =>
+  readFile('/proc/self/mountinfo', 'utf8').then(parseMountPoints, (error: unknown) =>
+    getErrorCode(error) === 'ENOENT' ? [] : Promise.reject(error),
+  );
+
 function toPathFacts(stats: Stats): PathFacts {
   const kind = stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : stats.isSymbolicLink() ? 'link' : 'other';
   return { kind, uid: stats.uid, gid: stats.gid, mode: stats.mode & 0o7777, sizeBytes: stats.size };
@@ -114,7 +114,8 @@ async function inspectDisk(folder: string): Promise<Disk | null> {
     try {
       const { dev } = await stat(path);
       const { bavail, bsize } = await statfs(path);
-      return { id: String(dev), path, freeBytes: bavail * bsize };
+      const mountPoint = findMountPoint(await readMountPoints(), await realpath(path));
+      return { id: String(dev), path, freeBytes: bavail * bsize, mountPoint };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) return null;
     }

@@ -1,16 +1,19 @@
 // Reads and restores the data of volumes and folders through the first usable transport.
 
+import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
-import type { DataMover } from '../../ports/data-mover.ts';
+import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
 import type {
+  OwnerLimit,
   PayloadFacts,
   PayloadFingerprint,
   PayloadReading,
   PayloadSource,
   Payloads,
   PayloadTarget,
+  ReadCheckOptions,
   ReadPayloadOptions,
   StagedPayload,
   StagePayloadOptions,
@@ -20,6 +23,7 @@ import { buildDockerEnvironment, type EngineHost, type Environment } from '../do
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
 import { isOwnContainerEngine } from '../docker/shared-paths.ts';
 import type { Programs } from '../process/run.ts';
+import { findUnreadableEntry, findUnwritablePath } from './access-checks.ts';
 import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
 import { findEngineDataRoot } from './engine-data-root.ts';
@@ -39,6 +43,7 @@ import { openHelperContainerTransport } from './transports/helper-container.ts';
 import { openHostPathTransport } from './transports/host-path.ts';
 import {
   describePayloadLocation,
+  getPayloadFile,
   getPayloadHostPath,
   type PayloadLocation,
   type PayloadTransport,
@@ -257,6 +262,48 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return folder && (await measureFolder(folder, stageOptions.signal).catch(ignoreUnlessStalled));
   }
 
+  const hasHelper = async (signal: AbortSignal): Promise<boolean> =>
+    transports.includes(helper) &&
+    (await helper.findObstacle({ kind: 'folder', path: '/' }, { signal, excludes: false })) === null;
+
+  async function findOwnerLimit(signal: AbortSignal): Promise<OwnerLimit | null> {
+    if (isRoot || (await hasHelper(signal))) return null;
+    return { uid: process.getuid?.() ?? 0, gids: process.getgroups?.() ?? [] };
+  }
+
+  async function findReadObstacle(
+    source: PayloadSource,
+    { signal, exclude = [], mustOwn }: ReadCheckOptions,
+  ): Promise<string | null> {
+    try {
+      const { location } = await locateSource(source, signal);
+      const { kind } = await selectTransport(location, exclude.length > 0, signal);
+      // Containers read as root, and so does this process if it reaches a volume's own folder.
+      if (kind !== 'host-path' || location.kind === 'volume') return null;
+      const owner = mustOwn ? await findOwnerLimit(signal) : null;
+      return await findUnreadableEntry(join(getPayloadHostPath(location), getPayloadFile(location) ?? ''), {
+        signal,
+        exclude,
+        owner,
+      });
+    } catch (error) {
+      if (error instanceof Fault && (error.code === 'PAYLOAD_NO_WAY' || error.code === 'PAYLOAD_MISSING'))
+        return error.message;
+      throw error;
+    }
+  }
+
+  async function findWriteObstacle(location: DataLocation, signal: AbortSignal): Promise<string | null> {
+    if (location.kind !== 'volume')
+      return await findUnwritablePath(
+        await openHost(signal),
+        location,
+        async () => !isRoot && (await hasHelper(signal)),
+      );
+    const mountOptions = (await volumes.find(location.name, signal))?.driverOpts['o']?.split(',');
+    return mountOptions?.includes('ro') ? 'its driver options make it read-only' : null;
+  }
+
   function read(source: PayloadSource, readOptions: ReadPayloadOptions, openTar = readSourceTar): PayloadReading {
     const { signal } = readOptions;
     const { promise: done, resolve, reject } = Promise.withResolvers<PayloadFacts>();
@@ -333,6 +380,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     stage,
     fingerprint,
     measure,
+    findReadObstacle: (source, checkOptions) => withFaults(findReadObstacle(source, checkOptions), checkOptions.signal),
+    findWriteObstacle: (location, signal) => withFaults(findWriteObstacle(location, signal), signal),
+    findOwnerLimit,
+    measureData: (location, signal) => withMover(signal, (mover) => mover.measureData(location, signal)),
     write: (open, target, writeOptions) => writePayload(targets, open, target, writeOptions),
     findMoveMethod: (location, signal, volume) =>
       withMover(signal, (mover) => mover.findMoveMethod(location, signal, volume)),

@@ -6,7 +6,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { HelperResult } from '../docker/helper/helper-containers.ts';
 import { NODE_ROOT } from '../files/remote/read-session.ts';
-import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
+import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
 import type { NodeRootSession } from './node-root-session.ts';
 import { isNoSpaceMessage } from './tar-command.ts';
 
@@ -134,7 +134,8 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       if (entry === null) continue;
       const [, blocks, size] = /^(\d+) (\d+)\n$/.exec(await run('stat', '-f', '-c', '%a %S', NODE_ROOT + real)) ?? [];
       if (size === undefined) throw createTruncationFault('stat');
-      return { id: entry.device, path, freeBytes: Number(blocks) * Number(size) };
+      const mountPoint = findMountPoint(await getMountPoints(), real);
+      return { id: entry.device, path, freeBytes: Number(blocks) * Number(size), mountPoint };
     }
     return null;
   }
@@ -149,7 +150,11 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     inspect: async (path) => (await resolve(path)).entry,
     findRealPath: (path) => resolve(path, true).then((found) => (found.entry ? found.path : null)),
     isEmptyFolder: async (path) => (await resolve(path)).entry?.isEmpty === true,
-    mayWrite: async () => true,
+    async findWriteRefusal(path) {
+      const { path: real, entry } = await resolve(path, true);
+      // The helper is root, so only the file system itself can refuse.
+      return entry && (await tryRun('test', '-w', NODE_ROOT + real)).exitCode === 1 ? 'read-only' : null;
+    },
     listMountPoints: async (path) => (await getMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
     reachesVolumes: async () => (await findVolumesFolder().catch(ignoreMissingImage)) !== null,
     findDisk: (location) =>
@@ -167,8 +172,8 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       await ensureFolder(dirname(target));
       const [from, to, folder] = [await resolve(source), await resolve(target), await resolve(dirname(target), true)];
       // Where the kernel refuses a rename, `mv` copies and deletes, which is not atomic. Only newer versions can be told not to.
-      const mountPoints = (await getMountPoints()).toSorted((a, b) => b.length - a.length);
-      const findMount = (path: string) => mountPoints.find((mountPoint) => isWithin(path, mountPoint));
+      const mountPoints = await getMountPoints();
+      const findMount = (path: string) => findMountPoint(mountPoints, path);
       if (from.entry?.device !== folder.entry?.device || findMount(from.path) !== findMount(to.path)) return false;
       const options = (await session.remember('mv', () => run('mv', '--help')))?.includes('--no-copy')
         ? ['--no-copy']

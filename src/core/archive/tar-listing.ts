@@ -62,6 +62,8 @@ export interface TarLayout {
 export interface TarListingOptions {
   /** Runs before any of the entry's content is passed on, so that it can reject the entry by throwing. */
   readonly onEntry?: (entry: TarEntry, layout: TarLayout) => void;
+  /** Receives the stored content of the last entry, piece by piece. */
+  readonly onContent?: (bytes: Buffer) => void;
   readonly fingerprint?: boolean;
   /** Hashes the content of a file for the fingerprint. The default is SHA-256. */
   readonly createContentHash?: () => ContentHash;
@@ -151,7 +153,10 @@ export class TarListing {
         const count = Math.min(this.#bodyLeft, bytes.length - position);
         const piece = bytes.subarray(position, position + count);
         if (this.#state === 'extended') this.#extended.push(Buffer.from(piece));
-        else this.#content?.data(piece);
+        else {
+          this.#content?.data(piece);
+          this.#options.onContent?.(piece);
+        }
         this.#bodyLeft -= count;
         position += count;
         if (this.#bodyLeft === 0) this.#endBody();

@@ -19,6 +19,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
 import { getBackupSettings } from './backup-settings.ts';
+import { assertRestorableEntries } from './check-entries.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { recordRetention } from './record-retention.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
@@ -139,27 +140,36 @@ export class ArchiveCatalog {
 
   /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
   async show(id: string): Promise<{ readonly read: ParsedArchive | ParsedGroup; readonly signedBy: string }> {
-    const { bytes, signature } = await this.#storeToShow.manifest(id);
+    const { bytes, signature } = await this.storeToRead.manifest(id);
     return { read: readManifest(bytes), signedBy: this.#archives.check(bytes, signature) };
   }
 
   /** Reads the archive's packs, and throws if one is missing or damaged. */
   listPackedFiles(manifest: Manifest): Promise<Manifest> {
-    return withPackedFilesListed(this.#storeToShow, manifest);
+    return withPackedFilesListed(this.storeToRead, manifest);
   }
 
   /** The main store falls back to its replicas. */
-  get #storeToShow(): ArchiveStore {
+  get storeToRead(): ArchiveStore {
     return this.#isReplica ? this.#archiveStore : this.#archives.store;
   }
 
-  /** Checks every digest and records the result. Throws if it cannot find out which archives share a damaged blob. */
+  /**
+   * Checks every digest and records the result. Throws if the archive is intact but cannot be restored, or if it cannot
+   * find out which archives share a damaged blob.
+   */
   async verify(id: string, signal: AbortSignal): Promise<ArchiveIntegrity> {
     await this.show(id);
     const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica);
     if (verification.wrong.length > 0) return verification;
     const { state, clock } = this.#deps;
-    for (const verifiedId of [id, ...(await this.#listGroupMembers(id))]) {
+    const verifiedIds = [id, ...(await this.#listGroupMembers(id))];
+    for (const verifiedId of verifiedIds) {
+      const parsed = readManifest((await this.#archiveStore.manifest(verifiedId)).bytes);
+      if (parsed.kind === 'archive')
+        await assertRestorableEntries(this.#archives, this.#archiveStore, parsed.manifest, null, signal);
+    }
+    for (const verifiedId of verifiedIds) {
       clearDamage(state, verifiedId, this.#replica);
       // This time describes the primary copy only.
       if (!this.#isReplica) state.archive.verifiedAtMs.put(verifiedId, clock.nowMs());

@@ -63,8 +63,8 @@ const listVolumes = (node: string) => [...world.node(node).world.engine.volumes.
 const readShops = () => ['local', 'attic'].map((node) => world.readMount('shop-web-1', '/data', node));
 const readSnapshot = async () => world.ctx.reader.read(await world.sim.source.fetch());
 
-async function restoreStack(stack: string, archive: string): Promise<void> {
-  const planned = await world.sim.run(planRestore(world.ctx, { stack, archive }, never));
+async function restoreStack(stack: string, archive: string, safety: 'archive' | 'none' = 'archive'): Promise<void> {
+  const planned = await world.sim.run(planRestore(world.ctx, { stack, archive, safety }, never));
   if (planned.kind === 'wait') throw new Error(planned.why);
   await world.sim.run(restore(world.ctx, planned.plan, { signal: never, backup: world.backup }));
 }
@@ -173,10 +173,14 @@ it("ignores the controller's free space only for a node with its own file system
   await deployFleet();
   const archive = await backUp('shop@attic');
   vi.spyOn(world.archives, 'freeBytes').mockResolvedValue(0);
-  expect((await faultOf(restoreStack('shop@attic', archive))).code).toBe('ARCHIVE_NO_SPACE');
+  const findCode = async (safety: 'none' | 'archive') =>
+    (await faultOf(world.sim.run(planRestore(world.ctx, { stack: 'shop@attic', archive, safety }, never)))).code;
+  expect(await findCode('none')).toBe('ARCHIVE_NO_SPACE');
   vi.spyOn(world.ctx.forNode('attic').deps, 'sharesFileSystem').mockResolvedValue(false);
+  // The safety archive goes to the controller's store all the same.
+  expect(await findCode('archive')).toBe('ARCHIVE_NO_SPACE');
   world.node('attic').data.set('shop_data', 'damaged');
-  await restoreStack('shop@attic', archive);
+  await restoreStack('shop@attic', archive, 'none');
   expect(readShops()).toEqual(['rows of local', 'rows of attic']);
 });
 

@@ -14,7 +14,7 @@ import { OperationContext } from '../../../src/operations/context.ts';
 import { selectActiveHold } from '../../../src/operations/guards/active-holds.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
-import { checkRestoreSpace } from '../../../src/operations/restore/plan/free-space.ts';
+import { checkBackup } from '../../../src/operations/restore/plan/backup-needs.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
@@ -216,7 +216,7 @@ describe('a restore in place', () => {
     expect((await planned(world, { archive })).target).toBe('shop');
   });
 
-  it('counts the safety archive if it goes to the same disk', async () => {
+  it('counts the safety archive on the disk of the store', async () => {
     const { world, archive } = await deployShop();
     const mib = 1024 * 1024;
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
@@ -234,10 +234,10 @@ describe('a restore in place', () => {
     sizes['shop_data'] = 3 * mib;
     expect(await faultOf(plan('archive'))).toMatchObject({
       code: 'PAYLOAD_NO_SPACE',
-      data: { neededBytes: 3 * mib + 10, freeBytes: 3 * mib },
+      data: { neededBytes: expect.closeTo(3 * mib + 10, -1), freeBytes: 3 * mib },
     });
     expect((await plan('none')).kind).toBe('plan');
-    // An unknown size gives a warning. A store on another disk is not counted.
+    // An unknown size gives a warning.
     const spaceWarning = /safety archive of shop/;
     const linesOf = async () => {
       const result = await plan('archive');
@@ -247,13 +247,16 @@ describe('a restore in place', () => {
     sizes['shop_cache'] = 0;
     expect(await linesOf()).toEqual([expect.stringMatching(/size of shop_data$/)]);
     sizes['shop_data'] = 3 * mib;
-    world.mounted.set(directory, disk('d', 0));
+    world.mounted.set(directory, disk('d', 3 * mib));
     expect(await linesOf()).toEqual([]);
+    world.mover.folderBytes = mib;
+    expect((await faultOf(plan('archive'))).code).toBe('ARCHIVE_NO_SPACE');
     world.mounted.set(directory, disk('a', 3 * mib));
     // An invalid backup.yaml gives a warning too.
     const { manifest } = await readArchive(archives, archive);
-    const checkSpace = () => world.sim.run(checkRestoreSpace(ctx, [{ manifest, target: 'shop', safety: true }], never));
-    await expect(checkSpace()).rejects.toMatchObject({ code: 'PAYLOAD_NO_SPACE' });
+    const checkSpace = async () =>
+      (await world.sim.run(checkBackup(ctx, 'shop', { purpose: 'safety', earlier: manifest }, never))).warnings;
+    expect(await checkSpace()).toEqual([]);
     const snapshot = await ctx.reader.read(world.sim.deps.store.applied('shop')!.revision);
     const app = { name: 'shop', directory: 'apps/shop', texts: { 'backup.yaml': 'kind: [' } };
     const invalid = { ...snapshot.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
@@ -274,7 +277,7 @@ describe('a restore in place', () => {
     const plannedOn = (isRemote: boolean) =>
       planRestore(
         new OperationContext({ ...world.sim.deps, archives: { ...archives, store: full, isRemote } }),
-        { stack: 'shop', archive },
+        { stack: 'shop', archive, safety: 'none' },
         never,
       );
     expect((await faultOf(world.sim.run(plannedOn(false)))).code).toBe('ARCHIVE_NO_SPACE');

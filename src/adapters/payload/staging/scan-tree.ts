@@ -90,7 +90,7 @@ function unlessVanished<T>(read: () => T): T | null {
 }
 
 /** Only saves work: tar applies every glob again, including those with brackets or escapes, which are skipped here. */
-function compileGlob(glob: string): readonly RegExp[] {
+export function compileGlob(glob: string): readonly RegExp[] {
   if (/[[\\]/.test(glob)) return [];
   const bytes = Buffer.from(glob.replace(/^(?:\.?\/)+/, '').replace(/\/+$/, '')).toString('latin1');
   const source = bytes

@@ -1,12 +1,13 @@
 // Decides for everything that a stack mounts whether a backup reads it. It stops nothing and reads no data.
 
-import type { MountCoverage } from '../../../core/archive/coverage.ts';
+import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
 import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
 import { listStackServices } from '../../../core/swarm/stack-objects.ts';
+import type { Payloads } from '../../../ports/payloads.ts';
 import { findInInventory } from '../../../state/inventory.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
@@ -17,7 +18,7 @@ import { listTaskData } from '../../runtime/swarm/data/task-storage.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import { openSwarmBackup } from '../swarm/backup-context.ts';
-import { type BackupSource, type CaptureInput, type DataLocation, excluded } from './data-location.ts';
+import { type BackupSource, type CaptureInput, type DataLocation, excluded, leaveUncovered } from './data-location.ts';
 import { type LiveMount, listLiveMounts } from './live-mounts.ts';
 import { selectPaths } from './select-paths.ts';
 import { type MountedVolume, selectTaskVolume, selectVolumes } from './select-volumes.ts';
@@ -93,20 +94,50 @@ async function listStackTaskData(ctx: OperationContext, project: string, signal:
 const leaveInPlace = ({ capture: _capture, ...data }: DataLocation): DataLocation =>
   data.verdict?.status === 'captured' ? { ...data, verdict: excluded('stays', `${data.source} is not moved`) } : data;
 
-/** Classifies the writable mounts as the next backup would. Throws NOT_FOUND if the stack is not deployed. */
-export async function listMountCoverage(
+export interface NextBackupOptions {
+  readonly purpose: 'backup' | 'safety';
+  readonly isCold?: boolean;
+  readonly skipped?: readonly string[] | undefined;
+}
+
+/** Plans a backup without starting it. `payloads` reaches its sources. Throws NOT_FOUND if the stack is not deployed. */
+export async function planNextBackup(
   parent: OperationContext,
   stack: string,
+  { purpose, isCold, skipped }: NextBackupOptions,
   signal: AbortSignal,
-): Promise<readonly MountCoverage[]> {
+): Promise<{ readonly capture: CapturePlan; readonly settings: BackupConfig; readonly payloads: Payloads | null }> {
   const ctx = parent.forStack(stack);
   const applied = findInInventory(ctx.deps, stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot list the mounts of stack ${stack}: it is not deployed`);
   const subject = await loadDeployedSubject(ctx, applied, signal);
   const { desired } = subject.resolved;
   const dataCtx = desired.swarm ? (await openSwarmBackup(ctx, desired, signal)).ctx : ctx;
-  return (await planCapture(dataCtx, subject, await resolveBackupSettings(ctx, subject.stack), 'backup', signal))
-    .mounts;
+  const settings = await resolveBackupSettings(ctx, subject.stack, isCold);
+  const capture = await planCapture(dataCtx, subject, settings, purpose, signal, skipped);
+  return { capture, settings, payloads: dataCtx.deps.payloads ?? null };
+}
+
+/** Classifies the writable mounts as the next backup would, and any mount whose data that backup could not read. */
+export async function listMountCoverage(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+): Promise<readonly MountCoverage[]> {
+  const { capture, payloads } = await planNextBackup(ctx, stack, { purpose: 'backup' }, signal);
+  const unreadable = new Map<string, Verdict | null>();
+  for (const { source, location, capture: read } of capture.locations) {
+    const obstacle = read && (await payloads?.findReadObstacle?.(read.source, { signal, exclude: read.exclude }));
+    const inclusion = 'make it readable, as by running Windlass as root or setting `archives.helperImage`';
+    if (obstacle)
+      unreadable.set(source, leaveUncovered(location, 'unreadable', `backups fail: ${obstacle}`, inclusion).verdict);
+  }
+  return capture.locations.flatMap((data) => {
+    const isRead = data.verdict?.status === 'captured';
+    const [, verdict] = [...unreadable].find(([source]) => isRead && isWithin(data.source, source)) ?? [];
+    const mounts = data.mounts.map((mount) => ({ ...mount, isWritable: true }));
+    return toMountCoverage(verdict ? { ...data, verdict, mounts } : data);
+  });
 }
 
 const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly MountCoverage[] =>

@@ -43,6 +43,11 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     stage: async (source, options) => (await forLocation(source).stage?.(source, options)) ?? null,
     fingerprint: async (source, options) => (await forLocation(source).fingerprint?.(source, options)) ?? null,
     measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
+    findReadObstacle: async (source, options) =>
+      source.kind === 'volume'
+        ? ((await forVolume(source.name).findReadObstacle?.(source, options)) ?? null)
+        : createHostPathFault(source.path).message,
+    measureData: async (location, signal) => forLocation(location).measureData(location, signal),
     write: async (open, target, options) =>
       forLocation(target).write(open, target.kind === 'volume' ? toSwarmVolume(target) : target, options),
     createVolume: async (volume, signal) => forVolume(volume.name).createVolume(toSwarmVolume(volume), signal),

@@ -11,6 +11,7 @@ import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { readLastManifest } from '../../backup/blob-writer.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
@@ -18,6 +19,8 @@ import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { findTakenVolume } from '../free-target.ts';
+import { checkBackup } from '../plan/backup-needs.ts';
+import { assertSpace, listStagingNeeds } from '../plan/free-space.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { planTransfer } from '../plan-transfer.ts';
@@ -191,6 +194,23 @@ export async function planClone(
   // Variables may point a clone to other data. The restore planner checks that once the archive exists.
   const obstacles = operation === 'clone' && vars && !archived ? [] : (storage?.obstacles ?? []);
   if (obstacles.length > 0) return wait(obstacles.join('; '));
+  const storageLines = [...(storage?.lines ?? [])];
+  if (archive === null) {
+    // The restore planner checks the real sizes, but only after the approvals are spent.
+    const check = {
+      isCold: operation === 'move',
+      skipped: operation === 'move' ? storage?.skipped : [],
+      mustOwn: isSameNode,
+    };
+    const backup = await checkBackup(
+      ctx,
+      stack,
+      { ...check, purpose: 'backup', earlier: await readLastManifest(deps, stack) },
+      signal,
+    );
+    assertSpace([...backup.needs, ...(await listStagingNeeds(ctx, target, backup.data, signal))]);
+    storageLines.push(...backup.warnings);
+  }
   const plan: ClonePlan = {
     operation,
     stack,
@@ -207,11 +227,11 @@ export async function planClone(
     const git = (await describeReplacement(ctx, stack, target)).replace(/^; /, '');
     return {
       kind: 'plan',
-      plan: { ...plan, lines: [...describeClonePlan(plan, undefined, storage?.lines), ...(git ? [git] : [])] },
+      plan: { ...plan, lines: [...describeClonePlan(plan, undefined, storageLines), ...(git ? [git] : [])] },
     };
   }
   const declared = operation === 'move' ? (await readCurrentFleet(ctx))?.fleet.stacks.get(stack) : undefined;
-  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared, storage?.lines) } };
+  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared, storageLines) } };
 }
 
 /** A bare name in a request file is the stack on `local`, which its author may not expect. */

@@ -12,6 +12,7 @@ import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
+import { assertRestorableEntries } from '../../archive/check-entries.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { markAffectedArchives } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
@@ -24,9 +25,11 @@ import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { assertRestoredPins, assertStoppableUsers, openRestoreContext } from '../swarm/restore-context.ts';
 import { planRestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+import { isPathPayload } from './archived-paths.ts';
+import { checkBackup } from './backup-needs.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
 import { listReplacedByPlan } from './discards.ts';
-import { checkRestoreSpace } from './free-space.ts';
+import { assertSpace, listStagedData, listStagingNeeds } from './free-space.ts';
 import { listDataDroppedByGit } from './git-storage.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { describeOverlayData, listOverlayOrigins, planOverlayPaths } from './overlay-data.ts';
@@ -76,7 +79,15 @@ export async function planRestore(
   // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
   // vault only if it is needed: the stack being restored may be the vault server itself.
   if (manifest.vault.keys.length > 0 || (safety && usesVaultSecrets(deps, target))) await deps.vault?.check();
-  const spaceWarnings = await checkRestoreSpace(ctx, [{ manifest, target, safety }], signal);
+  const stagingNeeds = await listStagingNeeds(
+    nodeCtx,
+    target,
+    listStagedData(manifest, placement?.volumeNodes),
+    signal,
+  );
+  const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
+  const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
+  assertSpace(earlyNeeds);
   const verified = await archives.store.verify(id, signal);
   if (verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
@@ -94,6 +105,7 @@ export async function planRestore(
       },
     );
   }
+  await assertStageable(nodeCtx, manifest, target, signal);
   // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
   const isMinted = request.secrets === 'mint';
   const values = isMinted ? [] : await openVaultValues(deps, manifest, signal);
@@ -117,7 +129,7 @@ export async function planRestore(
   });
   const { constraints = {} } = placement ?? {};
   const synthetic = Object.keys(constraints).length > 0 ? { ...unpinned, constraints } : unpinned;
-  const lines = [...(placement?.lines ?? []), ...commitNotes, ...spaceWarnings];
+  const lines = [...(placement?.lines ?? []), ...commitNotes, ...(backup?.warnings ?? [])];
   const waiting = Object.values(integrate).find(
     (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
   );
@@ -243,6 +255,8 @@ export async function planRestore(
   if (placement) await assertStoppableUsers(ctx, plan, replacedNames, signal, changed);
   const switching = await checkSwitch(planCtx, plan, manifest, signal);
   if (switching.kind === 'wait') return switching;
+  const needs = [...earlyNeeds, ...switching.needs];
+  assertSpace(needs);
   const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
@@ -254,7 +268,32 @@ export async function planRestore(
     ...switching.lines,
     ...lines,
   ];
-  return { kind: 'plan', plan: { ...plan, lines: description }, desired, getModel: () => model, origins, droppedByGit };
+  return {
+    kind: 'plan',
+    plan: { ...plan, lines: description },
+    desired,
+    getModel: () => model,
+    origins,
+    droppedByGit,
+    needs,
+  };
+}
+
+/** Throws if this installation could not write the archive's entries next to the live data. */
+async function assertStageable(
+  { deps }: OperationContext,
+  manifest: Manifest,
+  target: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { archives, payloads } = requireArchiveTools(deps);
+  const hasFolders = manifest.payloads.some(isPathPayload);
+  const within = getTreeDir(deps.settings.stateDir, target);
+  const staging = { kind: 'file', path: `${within}/.generation`, within } as const;
+  const obstacle = hasFolders && (await payloads.findWriteObstacle?.(staging, signal));
+  if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
+  const owner = (hasFolders && (await payloads.findOwnerLimit?.(signal))) || null;
+  await assertRestorableEntries(archives, archives.store, manifest, owner, signal);
 }
 
 /**

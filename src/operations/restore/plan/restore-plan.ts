@@ -1,6 +1,8 @@
 // The request and the plan of a restore.
+
 import type { Desired } from '../../../core/state/desired.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { SpaceNeed } from './free-space.ts';
 import type { OverlayOrigin } from './overlay-data.ts';
 
 export type RestorePlanResult =
@@ -13,6 +15,8 @@ export type RestorePlanResult =
       readonly origins: readonly OverlayOrigin[];
       /** Describes the restored data that git's version of the stack does not mount. */
       readonly droppedByGit: readonly string[];
+      /** The disk space that it takes, which a recovery adds up. */
+      readonly needs: readonly SpaceNeed[];
     }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };

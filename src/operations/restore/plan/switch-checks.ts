@@ -6,19 +6,24 @@ import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
-import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { findForeignUser } from '../swarm/restore-context.ts';
+import { checkMoves } from '../switch/check-moves.ts';
 import { findDataReach, findUnstoppableUser, listDataUsers } from '../switch/data-users.ts';
 import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts';
-import { checkRestoreSpace } from './free-space.ts';
+import type { SpaceNeed } from './free-space.ts';
 
 export type SwitchCheck =
-  | { readonly kind: 'ready'; readonly lines: readonly string[]; readonly generation: SwitchPlan['generation'] }
+  | {
+      readonly kind: 'ready';
+      readonly lines: readonly string[];
+      readonly generation: SwitchPlan['generation'];
+      readonly needs: readonly SpaceNeed[];
+    }
   | { readonly kind: 'wait'; readonly why: string };
 
-/** The context's source must serve the plan's commit. Throws PAYLOAD_NO_WAY or PAYLOAD_NO_SPACE. */
+/** The context's source must serve the plan's commit. Throws PAYLOAD_NO_WAY. */
 export async function checkSwitch(
   ctx: OperationContext,
   plan: RestorePlan,
@@ -33,6 +38,7 @@ export async function checkSwitch(
     ? await findForeignUser(ctx, plan, locations.map(getLocationName), signal)
     : (findUnstoppableUser(users) ?? (await findStrandedUser(ctx, plan, planned)));
   if (why !== null) return { kind: 'wait', why };
+  const moves = await checkMoves(ctx, plan, manifest, planned.targets, signal);
   const lines = [
     ...planned.lines,
     ...planned.targets.flatMap(({ live, excluded }) =>
@@ -40,12 +46,12 @@ export async function checkSwitch(
         ? `${describeLocation(live)} keeps its excluded paths: ${excluded.join(', ')}`
         : [],
     ),
-    ...(await checkCopies(ctx, plan, manifest, planned, signal)),
+    ...moves.lines,
     ...users
       .filter((user) => user.project !== getProjectName(plan.target) && isActiveContainer(user))
       .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
   ];
-  return { kind: 'ready', lines, generation: planned.generation };
+  return { kind: 'ready', lines, generation: planned.generation, needs: moves.needs };
 }
 
 /** Moving a share's data to a local volume would take it away from the other hosts that mount the share. */
@@ -82,29 +88,4 @@ async function findStrandedUser(ctx: OperationContext, plan: RestorePlan, planne
       return `container ${user.name} also mounts volume ${name} and would keep using the old data: stop it first, and mount ${next} after the restore`;
   }
   return null;
-}
-
-/** A copied volume needs space for its previous contents too, and for the restored ones twice. */
-async function checkCopies(
-  ctx: OperationContext,
-  plan: RestorePlan,
-  manifest: Manifest,
-  { targets }: SwitchPlan,
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const { payloads } = requireArchiveTools(ctx.deps);
-  const lines: string[] = [];
-  let copiedBytes = 0;
-  for (const { live, staged } of targets) {
-    if ((await payloads.findMoveMethod(live, signal)) !== 'copy') continue;
-    lines.push(`${describeLocation(live)} cannot be renamed on this host: its users stay stopped while it is copied`);
-    if (live.kind !== 'volume' || staged.kind !== 'volume') continue;
-    const { payload } = plan.volumes.find(({ name }) => name === staged.name) ?? {};
-    const restored = manifest.payloads.find(({ kind, name }) => kind === 'volume' && name === payload);
-    const liveBytes = await payloads.volumeSizeBytes(live.name, signal).catch(() => null);
-    copiedBytes += Math.max(liveBytes ?? 0, restored?.plainBytes ?? 0);
-  }
-  if (copiedBytes > 0)
-    await checkRestoreSpace(ctx, [{ manifest, target: plan.target, safety: plan.safety, copiedBytes }], signal);
-  return lines;
 }

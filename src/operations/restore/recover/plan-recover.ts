@@ -18,7 +18,7 @@ import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
-import { checkRestoreSpace } from '../plan/free-space.ts';
+import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from '../plan/free-space.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { planTransfer } from '../plan-transfer.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
@@ -73,15 +73,15 @@ export async function planRecover(
     const owner = await findNameConflict(ctx, target);
     if (owner !== null) return { kind: 'wait', why: `the name ${target} is already used by ${owner}` };
   }
-  const restores = [...parsedByStack].map(([stack, { manifest }]) => ({
-    manifest,
-    target: getRecoverTarget(request, stack),
-    safety: request.safety !== 'none',
-  }));
-  // The volumes of a Swarm stack go to other nodes, which its own plan checks.
-  const onOwnNode = restores.filter(({ manifest }) => manifest.runtime !== 'swarm');
-  for (const [node, onNode] of Map.groupBy(onOwnNode, ({ target }) => getNodeName(target)))
-    await checkRestoreSpace(ctx.forNode(node), onNode, signal);
+  // Check the restored data alone first, because each plan reads its whole archive. Those find the nodes of Swarm volumes.
+  const stagingNeeds: SpaceNeed[] = [];
+  for (const [stack, { manifest }] of parsedByStack)
+    if (manifest.runtime !== 'swarm')
+      stagingNeeds.push(
+        ...(await listStagingNeeds(ctx, getRecoverTarget(request, stack), listStagedData(manifest), signal)),
+      );
+  assertSpace(stagingNeeds);
+  const needs: SpaceNeed[] = [];
 
   const source = new ArchiveSource(deps, archives.store);
   const plannedProviders = new Map<string, string>();
@@ -106,6 +106,8 @@ export async function planRecover(
         const cure = 'mount the same in git, or create a new request without --then follow-git';
         return { kind: 'wait', why: `${node.target}: ${planned.droppedByGit.join('; ')}: ${cure}` };
       }
+      needs.push(...planned.needs);
+      assertSpace(needs);
       const plan = embedProviderFiles(planned.plan, providerFiles);
       steps.push({
         stack: node.stack,

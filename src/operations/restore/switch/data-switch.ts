@@ -15,8 +15,10 @@ import { putSwitchLock } from '../../guards/switch-lock.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
+import { assertSpace } from '../plan/free-space.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { assertStoppableUsers, findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
+import { checkMoves } from './check-moves.ts';
 import { hasPlacingBegun, isMoveComplete, planMoves, planUndo, runMove } from './data-moves.ts';
 import {
   bringBackUsers,
@@ -81,6 +83,8 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
       targets.map(({ live }) => getLocationName(live)),
       signal,
     );
+  // The data may have grown since the plan. A disk that fills up later does so while the services are down.
+  assertSpace((await checkMoves(ctx, plan, manifest, targets, signal)).needs);
   const created: string[] = [];
   for (const { live, retained } of targets) {
     if (await exists(retained))
