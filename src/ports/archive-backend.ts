@@ -1,8 +1,8 @@
 // The archive stores of a controller, and the keys that sign and verify their manifests.
 
 import type { ArchiveStore } from './archive-store.ts';
-import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
 import type { ArchivedFiles } from './archived-files.ts';
+import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {

@@ -147,6 +147,24 @@ describe('a stack with data in restic', () => {
     await runWindlass('backups', 'verify', first);
   });
 
+  it('gives one file back, with and without Windlass, but not into the live volume', async () => {
+    const [live, to] = [mountpoint(`${STACK}_data`), join(world.dir, 'rescued')];
+    await runWindlass('backups', 'extract', first, 'data/run-too', '--to', to);
+    expect(readFileSync(join(to, 'run-too'), 'utf8')).toBe('#!/bin/sh\n');
+    expect((await fleet.windlass('backups', 'extract', first, 'data/run', '--to', join(live, 'empty'))).code).toBe(3);
+    const [payload] = await readPayloads(first);
+    const env = {
+      PATH: process.env['PATH'],
+      RESTIC_REPOSITORY: world.repository,
+      RESTIC_PASSWORD_FILE: world.passwordFile,
+    };
+    const script = 'restic --no-cache dump "$0" /payload.tar | tar -x -C "$1" ./run';
+    execFileSync('sh', ['-c', script, payload!.restic!.snapshot, to], { env });
+    expect(readFileSync(join(to, 'run'), 'utf8')).toBe('#!/bin/sh\n');
+    // Its `sleep` ignores SIGTERM.
+    expect(payload!.killed).toEqual(['web']);
+  });
+
   it('needs almost no space for a second backup', async () => {
     const before = sizeBelow(world.repository);
     const second = await runWindlass('backup', STACK);

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -252,15 +251,12 @@ describe('a restore in place', () => {
     world.mover.folderBytes = mib;
     expect((await faultOf(plan('archive'))).code).toBe('ARCHIVE_NO_SPACE');
     world.mounted.set(directory, disk('a', 3 * mib));
-    // An invalid backup.yaml gives a warning too.
+    // An unreadable revision gives a warning too.
     const { manifest } = await readArchive(archives, archive);
     const checkSpace = async () =>
       (await world.sim.run(checkBackup(ctx, 'shop', { purpose: 'safety', earlier: manifest }, never))).warnings;
     expect(await checkSpace()).toEqual([]);
-    const snapshot = await ctx.reader.read(world.sim.deps.store.applied('shop')!.revision);
-    const app = { name: 'shop', directory: 'apps/shop', texts: { 'backup.yaml': 'kind: [' } };
-    const invalid = { ...snapshot.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
-    ctx.reader.read = async () => ({ ...snapshot, fleet: { ...snapshot.fleet, stacks: new Map([['shop', invalid]]) } });
+    ctx.reader.read = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', 'the commit is gone'));
     expect(await checkSpace()).toEqual([expect.stringMatching(spaceWarning)]);
   });
 
