@@ -1,4 +1,4 @@
-// Tracks the running deploys, and cancels those that a newer commit supersedes.
+// Tracks the running deploys, and cancels those that a newer commit or a manual rollback supersedes.
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { digestDeclaration } from '../operations/hooks/hooks-digest.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -18,7 +18,7 @@ export class ActiveDeploys {
   #supersedeTimer: AbortController | null = null;
   readonly #deploying = new Map<
     string,
-    { readonly declaration: string | null; readonly superseded: AbortController }
+    { readonly declaration: string | null; readonly rollback: string | null; readonly superseded: AbortController }
   >();
 
   constructor(scope: ControllerScope) {
@@ -41,7 +41,11 @@ export class ActiveDeploys {
    */
   async track<T>(name: string, snapshot: FleetSnapshot, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
     const superseded = new AbortController();
-    this.#deploying.set(name, { declaration: findDeclaration(snapshot, name), superseded });
+    this.#deploying.set(name, {
+      declaration: findDeclaration(snapshot, name),
+      rollback: this.#findRollback(name),
+      superseded,
+    });
     // A commit may have arrived while the stack was evaluated.
     if (this.#isSuperseded(name)) this.supersedeSoon();
     try {
@@ -62,6 +66,18 @@ export class ActiveDeploys {
       },
       () => {},
     );
+  }
+
+  /** Whoever rolls back must not have to wait until the rejected version has timed out. */
+  supersedeIfRolledBack(name: string): void {
+    const running = this.#deploying.get(name);
+    const rollback = running ? this.#findRollback(name) : null;
+    if (rollback !== null && rollback !== running?.rollback) running?.superseded.abort();
+  }
+
+  #findRollback(name: string): string | null {
+    const record = this.#scope.deps.state.stack.rollbacks.get(name);
+    return record && `${record.digest} ${record.instead}`;
   }
 
   #isSuperseded(name: string): boolean {

@@ -193,7 +193,7 @@ export class Controller {
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
       this.#loops.push(
         finished,
-        watchTriggers(this.#scope, (trigger) => this.#refresh(trigger)),
+        watchTriggers(this.#scope, this.#deploys, (trigger) => this.#refresh(trigger)),
       );
       await finished;
       return listPassProblems(this.#scope, startedAtMs);
@@ -245,7 +245,7 @@ export class Controller {
       ...(pullRequests && pollMs === null ? [poll(clock, PULL_REQUEST_POLL_MS, signal, () => pullRequests.run())] : []),
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
-      watchTriggers(this.#scope, (trigger) => this.#refresh(trigger)),
+      watchTriggers(this.#scope, this.#deploys, (trigger) => this.#refresh(trigger)),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(revision.snapshot)),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]

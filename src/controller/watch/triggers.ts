@@ -2,12 +2,14 @@
 
 import { resetOneShotAttempts } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import type { ReconcileTrigger } from '../../state/records/reconcile-trigger.ts';
+import type { ActiveDeploys } from '../active-deploys.ts';
 import type { ControllerScope } from '../scope.ts';
 
 const TRIGGER_POLL_MS = 200;
 
 export async function watchTriggers(
   { deps, revision, queue, reporter, stop }: ControllerScope,
+  deploys: ActiveDeploys,
   refresh: (trigger: string) => Promise<void>,
 ): Promise<void> {
   const stored = deps.state.openReconcileTriggers();
@@ -30,6 +32,7 @@ export async function watchTriggers(
       for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
         // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
         if (trigger.fetch) resetOneShotAttempts(deps, name);
+        deploys.supersedeIfRolledBack(name);
         queue.resetBackoff(name);
         queue.add(name, trigger.by ?? 'nudge');
       }

@@ -60,6 +60,24 @@ it.each(['a fix is pushed', 'a fix is deployed', 'the target differs', 'a collea
   },
 );
 
+it('ends a deploy that is still waiting for its health check', async () => {
+  const { sim, server, get, post, commits } = await serveVersions();
+  const { store } = sim.deps;
+  await server.startController();
+  sim.world.setBehaviour('shop/web', { kind: 'serve', readyMs: 3_600_000 });
+  sim.source.push({ 'stacks/shop/compose.yaml': compose('healthcheck: { test: [CMD, "true"] }') });
+  await post('/reconcile');
+  while (!store.attempt('shop')?.converged) await sim.run(sim.clock.sleep(100));
+  const { body: plan } = await get(PATH);
+  expect(plan).toMatchObject({ to: { id: commits[2] }, isUndeployed: true });
+  await post(PATH, { digest: plan.digest });
+  while (store.attempt('shop')) await sim.run(sim.clock.sleep(100));
+  expect(store.runs({ stack: 'shop', limit: 2 })).toMatchObject([
+    { operation: 'rollback', outcome: 'succeeded' },
+    { operation: 'deploy', outcome: 'superseded' },
+  ]);
+});
+
 it('does not reject a fix that is pushed while the local command waits for its confirmation', async () => {
   const { sim, server, push } = await serveVersions();
   const call = { ...QUIET_CALL, onPreview() {}, confirm: async () => void push(4) };
