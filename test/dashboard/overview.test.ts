@@ -27,6 +27,20 @@ describe('describeStack', () => {
     ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
     ['new', { ...ready('a'), conditions: [], revision: null }, 'progressing', 'unknown', 'pending'],
     ['suspended', summarize('a', { kind: 'suspended', reason: '' }), 'paused', 'unknown', 'unknown'],
+    [
+      'suspended and down',
+      summarize('a', { kind: 'suspended', reason: '' }, { health: { state: 'failed', detail: 'web is unhealthy' } }),
+      'failing',
+      'unhealthy',
+      'unknown',
+    ],
+    [
+      'rolled back',
+      summarize('a', { kind: 'in-sync' }, { rolledBack: 'manual rollback' }),
+      'warning',
+      'healthy',
+      'pending',
+    ],
     ['stopped', summarize('a', { kind: 'stopped', reason: '' }), 'paused', 'stopped', 'unknown'],
   ])('classifies %s', (_, stack, group, health, sync) => {
     expect(describeStack(stack)).toMatchObject({ group, health, sync });

@@ -59,21 +59,31 @@ export const findCondition = ({ conditions }: StackFacts, type: ConditionType): 
 export function describeStack(stack: StackFacts & { readonly revision?: string | null }): StackState {
   const ready = findCondition(stack, 'Ready');
   const warning = ready?.status === 'True' ? findWarning(stack) : null;
-  const group = warning ? 'warning' : getGroup(stack, ready);
+  const healthy = findCondition(stack, 'Healthy');
+  const usual = warning ? 'warning' : getGroup(stack, ready);
+  // A hold or a change that waits must not hide a service that is down.
+  const isWaiting = usual === 'paused' || (usual !== 'failing' && ready?.status === 'False');
+  const outage = isWaiting && getHealth(healthy) === 'unhealthy' ? healthy : undefined;
+  const group = outage ? 'failing' : usual;
   return {
     group,
     tone: GROUPS[group].tone,
-    label: formatState(stack.conditions),
-    message: warning?.message ?? ready?.message ?? '',
-    sinceMs: warning?.sinceMs ?? ready?.sinceMs ?? null,
-    health: getHealth(findCondition(stack, 'Healthy')),
+    label: outage ? `${formatState(stack.conditions)}, ${outage.reason}` : formatState(stack.conditions),
+    message: (outage ?? warning ?? ready)?.message ?? '',
+    sinceMs: (outage ?? warning ?? ready)?.sinceMs ?? null,
+    health: getHealth(healthy),
     sync: getSync(ready, findCondition(stack, 'Drifted'), stack.revision),
   };
 }
 
+/** The older revision works, so only git is left to fix. */
+export const isRecovered = (stack: StackFacts): boolean =>
+  findCondition(stack, 'Ready')?.reason === 'RolledBack' && findCondition(stack, 'Healthy')?.status === 'True';
+
 function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
   if (ready === undefined) return 'progressing';
   if (ready.status === 'True') return 'ready';
+  if (isRecovered(stack)) return 'warning';
   if (findCondition(stack, 'Stalled')?.status === 'True') return 'failing';
   if (HOLD_REASONS.includes(ready.reason)) return 'paused';
   const reconciling = findCondition(stack, 'Reconciling');

@@ -29,8 +29,8 @@ export function describeActions(ui: Dashboard): void {
         const page = await ui.open(`/stacks/${names.mailer}`);
         const problem = page.getByRole('alert').filter({ hasText: 'Unhealthy' });
         await problem.getByText(`the relay refuses us ${MARKUP}`).first().waitFor(SLOW);
-        expect(await problem.textContent()).toContain(`${subject} by Sample`);
-        expect(await problem.textContent()).not.toContain('README');
+        await problem.getByText(`${subject} by Sample`).waitFor(SLOW);
+        expect(await page.getByText('Add a README').count()).toBe(0);
         await ui.checkLayout(page, 'stack-failing');
 
         await findButton(page, 'Roll back').click();

@@ -1,7 +1,7 @@
 // The changes and hooks of a plan, for a deploy or a rollback.
 import { Text } from '@mantine/core';
 import { CircleCheck } from 'lucide-react';
-import { CAUSES, type Change, type StackDiff } from '../../../../src/core/diff/change.ts';
+import { CAUSES, type Change, type Situation, type StackDiff } from '../../../../src/core/diff/change.ts';
 import { getChangeMark, SITUATIONS } from '../../../../src/core/plan/format.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import type { HookPreview } from '../../../../src/operations/hooks/due-phases.ts';
@@ -17,7 +17,7 @@ export function Changes({
   changes,
   untouched,
   warnings,
-}: Pick<StackDiff, 'situation' | 'changes' | 'untouched' | 'warnings'>) {
+}: Pick<StackDiff, 'changes' | 'untouched' | 'warnings'> & { readonly situation?: Situation }) {
   return (
     <>
       {warnings.map((warning) => (
@@ -30,7 +30,7 @@ export function Changes({
           No container needs to change.
         </EmptyState>
       ) : (
-        <Panel title={`${plural(changes.length, 'change')}: ${SITUATIONS[situation]}`}>
+        <Panel title={plural(changes.length, 'change') + (situation ? `: ${SITUATIONS[situation]}` : '')}>
           <ChangeList changes={changes} />
           {untouched.length > 0 && (
             <Text size="sm" c="dimmed" mt="xs">

@@ -68,7 +68,7 @@ function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, h
           It rolls back once it is resumed.
         </Banner>
       )}
-      <Changes {...diff} />
+      <Changes changes={diff.changes} untouched={diff.untouched} warnings={diff.warnings} />
       <DueHooks hooks={hooks} />
       <Text size="sm">
         <b>A rollback does not bring back data.</b> It lasts until the stack changes in git or is resumed.

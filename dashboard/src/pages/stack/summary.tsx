@@ -13,7 +13,7 @@ import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
+import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
 import { useHookRuns, useOverview } from './queries.ts';
@@ -123,7 +123,12 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
     <>
       {overview.error && !overview.data && <ErrorState error={overview.error} onRetry={overview.refetch} />}
       {problem && overview.data && (
-        <ProblemBanner stack={stack} problem={problem}>
+        <ProblemBanner
+          stack={stack}
+          problem={
+            isRecovered({ conditions }) && problem.reason === 'RolledBack' ? { ...problem, level: 'warning' } : problem
+          }
+        >
           <Cause status={status} overview={overview.data} />
         </ProblemBanner>
       )}
