@@ -154,7 +154,7 @@ describe('the search for suggested commands', () => {
   ])('reports %j', (text) => expect(listErrors([text])).toHaveLength(1));
 
   it.each([
-    'f(`windlass logs #{stack} --since #{time}`)',
+    'f(`windlass logs #{stack} --until #{time}`)',
     'f(`windlass #{verb} shop`)',
     'f(`windlass get#{all ? " --all" : ""}`)',
     'const start = "windlass resume shop"; f(`#{start} --force`)',

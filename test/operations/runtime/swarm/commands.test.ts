@@ -1,5 +1,5 @@
 // The manual commands and guards on a simulated Swarm, beyond the contract that both runtimes share.
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { App } from '../../../../src/app/app.ts';
 import type { ContainerLogLine } from '../../../../src/app/stacks/logs.ts';
 import { QUIET_CALL } from '../../../app/quiet-call.ts';
@@ -56,6 +56,26 @@ describe('stop, start and restart', () => {
     expect((await act('restart')).containers).toHaveLength(2);
     expect(swarm.service('shop_job').Version).toEqual(Version);
     expect(JSON.parse((await run('diff shop -o json')).out).changes).toEqual([]);
+  });
+
+  it('restart one service', async () => {
+    const { swarm, run } = await deploy(declare(`${WEB}, ${database()}`));
+    const { Version } = swarm.service('shop_db');
+    expect(JSON.parse((await run('stack restart shop web -o json')).out).containers).toHaveLength(2);
+    expect(swarm.service('shop_db').Version).toEqual(Version);
+    expect((await run('stack restart shop absent')).err).toContain('NOT_FOUND');
+  });
+
+  it('measure only the tasks on nodes that are configured', async () => {
+    const { sim, swarm, app } = await deploy(declare(`${WEB}, ${database('worker')}`));
+    const usage = { cpuPercent: 1, memoryBytes: 2, memoryLimitBytes: 3 };
+    const read = vi.spyOn(sim.deps.engine, 'readUsage').mockResolvedValue(usage);
+    const [remote] = swarm.liveTasks('shop_db');
+    const local = swarm.liveTasks('shop_web').filter(({ NodeID }) => NodeID !== remote?.NodeID);
+    expect(await app.stacks.usage({ stack: 'shop' }, QUIET_CALL)).toEqual(
+      local.map(({ ID }) => ({ id: ID, ...usage })),
+    );
+    expect(read).toHaveBeenCalledWith(local[0]?.Status.ContainerStatus?.ContainerID, expect.anything());
   });
 
   it('keep the replica count when a stop is repeated', async () => {
