@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { ResticRepository } from '../../src/adapters/restic/repository.ts';
@@ -143,17 +144,23 @@ it('sends an encrypted bucket only the change, restores from it alone, and prune
   expect(measure()).toBeLessThan(MIB / 10);
 });
 
-it('reads the archives of an SFTP replica after its encryption was turned on', TIMEOUT, async () => {
-  const double = await SftpDouble.start();
-  onTestFinished(() => double.stop());
-  const { open, openOnNewHost, backUp, replicate } = await setUp();
-  const url = `sftp://${USER}@127.0.0.1:${double.port}/archives`;
-  const config = { kind: 'sftp', url, password: PASSWORD, hostKey: double.fingerprint } as const;
-  const { id } = await backUp(randomBytes(MIB));
-  await replicate(id, open(config));
-  expect(existsSync(double.pathOf('/archives/restic-copy/config'))).toBe(true);
-  expect(await openOnNewHost({ ...config, encrypt: true }).verify(id)).toMatchObject({ wrong: [] });
-});
+it(
+  'falls back to an SFTP replica once the main repository is lost, also after its encryption was turned on',
+  TIMEOUT,
+  async () => {
+    const double = await SftpDouble.start();
+    onTestFinished(() => double.stop());
+    const { world, main, open, openOnNewHost, backUp, replicate } = await setUp();
+    const url = `sftp://${USER}@127.0.0.1:${double.port}/archives`;
+    const config = { kind: 'sftp', url, password: PASSWORD, hostKey: double.fingerprint } as const;
+    const { id } = await backUp(randomBytes(MIB));
+    await replicate(id, open(config));
+    expect(existsSync(double.pathOf('/archives/restic-copy/config'))).toBe(true);
+    rmSync(world.repository, { recursive: true });
+    const replica = { name: 'nas', store: openOnNewHost({ ...config, encrypt: true }) };
+    expect(await withReplicas(main, [replica]).verify(id)).toMatchObject({ wrong: [] });
+  },
+);
 
 it('repairs a damaged pack in place, so that later archives do not inherit it', TIMEOUT, async () => {
   const { folder, open, backUp, replicate } = await setUp();

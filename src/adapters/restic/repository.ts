@@ -84,7 +84,7 @@ export class ResticRepository implements BlobRepository {
     const available = wanted.filter(({ location }) => snapshots?.some(({ id }) => id === location.snapshot));
     if (available.length === 0) return null;
     const source = { repository, passwordFile, environment: readEnvironment(environmentFile, redactor) };
-    return await destination.copyFrom(source, available, options);
+    return await destination.copyFrom({ ...source, read: this.read.bind(this) }, available, options);
   }
 
   async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {

@@ -19,6 +19,8 @@ export interface StoreRepositoryOptions extends SessionOptions {
   readonly directory: string;
 }
 
+type CopySource = ResticSource & Pick<SnapshotReader, 'read'>;
+
 export class StoreRepository implements SnapshotReader {
   readonly #options: StoreRepositoryOptions;
   readonly #records: CleanupRecords;
@@ -59,7 +61,7 @@ export class StoreRepository implements SnapshotReader {
 
   /** The source must have the snapshots. With `repair`, each copy is read back, and a damaged repository is repaired. */
   async copyFrom(
-    source: ResticSource,
+    source: CopySource,
     wanted: readonly SnapshotBlob[],
     { signal, repair }: { readonly signal: AbortSignal; readonly repair: boolean },
   ): Promise<CopiedSnapshots> {
@@ -113,16 +115,14 @@ export class StoreRepository implements SnapshotReader {
   }
 
   /** Leaves out what is still damaged afterwards, so that the caller stores those payloads whole. */
-  async #copyAndRepair(
-    source: ResticSource,
-    wanted: readonly SnapshotBlob[],
-    signal: AbortSignal,
-  ): Promise<CopyResult> {
+  async #copyAndRepair(source: CopySource, wanted: readonly SnapshotBlob[], signal: AbortSignal): Promise<CopyResult> {
     const attempt = (work: (session: StoreSession) => Promise<CopyResult>): Promise<CopyResult | null> =>
       StoreSession.use(this.#options, signal, work).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     const first = await attempt((session) => copySnapshots(session, source, wanted));
-    const intact = await this.#selectIntact(first?.stored ?? [], signal);
-    const damaged = (first?.stored ?? wanted).filter((payload) => !intact.includes(payload));
+    const intact = await selectIntact(this, first?.stored ?? [], signal);
+    const unreadable = (first?.stored ?? wanted).filter((payload) => !intact.includes(payload));
+    // A damaged copy is given up only for an intact one, because some of it may be readable.
+    const damaged = await selectIntact(source, unreadable, signal);
     if (damaged.length === 0 || !(await this.exists())) return { stored: intact, sizeBytes: first?.sizeBytes ?? 0 };
     const second = await attempt(async (session) => {
       await repairRepository(session, join(this.#options.directory, 'damaged-packs'));
@@ -131,22 +131,26 @@ export class StoreRepository implements SnapshotReader {
       return await copySnapshots(session, source, damaged);
     });
     return {
-      stored: [...intact, ...(await this.#selectIntact(second?.stored ?? [], signal))],
+      stored: [...intact, ...(await selectIntact(this, second?.stored ?? [], signal))],
       sizeBytes: (first?.sizeBytes ?? 0) + (second?.sizeBytes ?? 0),
     };
   }
+}
 
-  async #selectIntact(payloads: readonly SnapshotBlob[], signal: AbortSignal): Promise<readonly SnapshotBlob[]> {
-    const intact: SnapshotBlob[] = [];
-    for (const payload of payloads)
-      try {
-        for await (const _ of this.read(payload.location, payload.blob, signal));
-        intact.push(payload);
-      } catch (error) {
-        ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED')(error);
-      }
-    return intact;
-  }
+async function selectIntact(
+  repository: Pick<SnapshotReader, 'read'>,
+  payloads: readonly SnapshotBlob[],
+  signal: AbortSignal,
+): Promise<readonly SnapshotBlob[]> {
+  const intact: SnapshotBlob[] = [];
+  for (const payload of payloads)
+    try {
+      for await (const _ of repository.read(payload.location, payload.blob, signal));
+      intact.push(payload);
+    } catch (error) {
+      ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED')(error);
+    }
+  return intact;
 }
 
 interface CopyResult {
@@ -163,7 +167,7 @@ const isCopyOf = ({ original, tree }: ResticSnapshot, location: ResticLocation):
 /** A snapshot counts as stored only if the repository lists it afterwards. */
 async function copySnapshots(
   session: StoreSession,
-  source: ResticSource,
+  source: CopySource,
   wanted: readonly SnapshotBlob[],
 ): Promise<CopyResult> {
   await ensureRepository(session);
