@@ -38,7 +38,7 @@ export async function checkSwitch(
     ? await findForeignUser(ctx, plan, locations.map(getLocationName), signal)
     : (findUnstoppableUser(users) ?? (await findStrandedUser(ctx, plan, planned)));
   if (why !== null) return { kind: 'wait', why };
-  const moves = await checkMoves(ctx, plan, manifest, planned.targets, signal);
+  const moves = await checkMoves(ctx, plan, manifest, planned.targets, { signal, checksAccess: true });
   const lines = [
     ...planned.lines,
     ...planned.targets.flatMap(({ live, excluded }) =>

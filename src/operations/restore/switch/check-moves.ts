@@ -3,7 +3,7 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { readBacking } from '../../../core/storage/location.ts';
-import { describeLocation } from '../../../ports/data-mover.ts';
+import { type DataLocation, describeLocation } from '../../../ports/data-mover.ts';
 import type { Disk, Payloads } from '../../../ports/payloads.ts';
 import type { SwitchTarget } from '../../../state/records/data-switch.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -23,14 +23,16 @@ export interface MoveCheck {
   readonly lines: readonly string[];
 }
 
-/** Throws PAYLOAD_NO_WAY if this installation may not replace a target. */
+/** With `checksAccess`, throws PAYLOAD_NO_WAY if this installation may not replace a target. */
 export async function checkMoves(
   parent: OperationContext,
   plan: RestorePlan,
   manifest: Manifest,
   targets: readonly SwitchTarget[],
-  signal: AbortSignal,
+  { signal, checksAccess }: { readonly signal: AbortSignal; readonly checksAccess: boolean },
 ): Promise<MoveCheck> {
+  // Each question costs several round trips on another node, and all volumes or all folders of a node share these disks.
+  const sharedDisks = new Map<string, { readonly staged: Disk | null; readonly retained: Disk | null }>();
   const [needs, lines]: [SpaceNeed[], string[]] = [[], []];
   for (const target of targets) {
     const { live, excluded } = target;
@@ -38,12 +40,19 @@ export async function checkMoves(
     const holder = live.kind === 'volume' ? findVolumeNode(plan, live.name) : undefined;
     const ctx = holder ? parent.unrouted.forNode(holder.node) : parent;
     const { payloads } = requireArchiveTools(ctx.deps);
-    const disks = await findDisks(payloads, target, signal);
+    const key = `${ctx.node.name} ${live.kind === 'volume'}`;
+    const isFirst = !sharedDisks.has(key);
+    const shared = sharedDisks.get(key) ?? (await findSharedDisks(payloads, target, signal));
+    sharedDisks.set(key, shared);
+    const disks = { ...shared, live: await findLiveDisk(payloads, target, shared.staged, signal) };
     const isCopied =
       (await payloads.findMoveMethod(live, signal)) === 'copy' ||
       isOtherMount(disks.live, disks.retained) ||
       isOtherMount(disks.live, disks.staged);
-    const obstacle = await findObstacle(payloads, target, isCopied, signal);
+    const obstacle =
+      checksAccess &&
+      ((await findObstacle(payloads, live, isCopied, signal)) ||
+        (isFirst && (await payloads.findWriteObstacle?.(target.retained, signal))));
     if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot replace the contents of ${name}: ${obstacle}`);
     if (!isCopied) continue;
     lines.push(`${name} cannot be renamed on this host: its users stay stopped while it is copied`);
@@ -70,32 +79,37 @@ export async function checkMoves(
 const isOtherMount = (first: Disk | null, second: Disk | null): boolean =>
   first !== null && second !== null && (first.id !== second.id || first.mountPoint !== second.mountPoint);
 
-async function findDisks(payloads: Payloads, target: SwitchTarget, signal: AbortSignal) {
-  const findDisk = (location: SwitchTarget['live']): Promise<Disk | null> =>
-    payloads.findDisk(location.kind === 'volume' ? 'volumes' : { folder: location.path }, signal);
-  const [staged, retained] = [await findDisk(target.staged), await findDisk(target.retained)];
-  if (target.live.kind !== 'volume') return { staged, retained, live: await findDisk(target.live) };
-  const existing = await payloads.inspectVolume(target.live.name, signal);
-  const { driver = 'local', driverOpts = {} } = existing ?? target.create ?? {};
+async function findSharedDisks(payloads: Payloads, { staged, retained }: SwitchTarget, signal: AbortSignal) {
+  const findDisk = (location: DataLocation): Promise<Disk | null> =>
+    payloads.findDisk(location.kind === 'volume' ? 'volumes' : { folder: location.within }, signal);
+  return { staged: await findDisk(staged), retained: await findDisk(retained) };
+}
+
+async function findLiveDisk(
+  payloads: Payloads,
+  { live, create }: SwitchTarget,
+  stagedDisk: Disk | null,
+  signal: AbortSignal,
+): Promise<Disk | null> {
+  if (live.kind !== 'volume') return await payloads.findDisk({ folder: live.path }, signal);
+  const existing = await payloads.inspectVolume(live.name, signal);
+  const { driver = 'local', driverOpts = {} } = existing ?? create ?? {};
   const device = readBacking(driver, driverOpts)?.device;
-  if (device !== undefined) return { staged, retained, live: await payloads.findDisk({ folder: device }, signal) };
+  if (device !== undefined) return await payloads.findDisk({ folder: device }, signal);
   // The disk of a share or plugin is not visible.
-  if (driver !== 'local' || driverOpts['device'] !== undefined) return { staged, retained, live: null };
+  if (driver !== 'local' || driverOpts['device'] !== undefined) return null;
   // The operator may have mounted or linked another disk at the volume's folder.
-  const own = existing && staged && (await payloads.findDisk({ folder: existing.mountpoint }, signal));
-  return { staged, retained, live: own ?? staged };
+  return (existing && stagedDisk && (await payloads.findDisk({ folder: existing.mountpoint }, signal))) ?? stagedDisk;
 }
 
 async function findObstacle(
   payloads: Payloads,
-  { live, retained }: SwitchTarget,
+  live: DataLocation,
   isCopied: boolean,
   signal: AbortSignal,
 ): Promise<string | null> {
-  for (const location of [live, retained]) {
-    const obstacle = await payloads.findWriteObstacle?.(location, signal);
-    if (obstacle) return obstacle;
-  }
+  const obstacle = await payloads.findWriteObstacle?.(live, signal);
+  if (obstacle) return obstacle;
   if (!isCopied || live.kind !== 'folder' || (await payloads.findContents(live, signal)) !== 'filled') return null;
   return (await payloads.findReadObstacle?.(live, { signal, mustOwn: true })) ?? null;
 }

@@ -84,7 +84,7 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
       signal,
     );
   // The data may have grown since the plan. A disk that fills up later does so while the services are down.
-  assertSpace((await checkMoves(ctx, plan, manifest, targets, signal)).needs);
+  assertSpace((await checkMoves(ctx, plan, manifest, targets, { signal, checksAccess: false })).needs);
   const created: string[] = [];
   for (const { live, retained } of targets) {
     if (await exists(retained))
