@@ -150,10 +150,10 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     delete process.env['WLT_SECRET_OF_OURS'];
     expect(seen.length).toBeGreaterThan(5);
     expect(JSON.stringify(seen.map(({ args, env }) => [args, env]))).not.toContain(PASSWORD);
+    const own = /^(PATH|HOME|LANG|RESTIC_(REPOSITORY|PASSWORD_FILE|CACHE_DIR))$/;
+    const proxyAndCa = /^((https?|no)_proxy|SSL_CERT_(FILE|DIR)|RESTIC_(CACERT|TLS_CLIENT_CERT))$/i;
     for (const { args, env } of seen) {
-      expect(
-        Object.keys(env).filter((name) => !/^(PATH|HOME|LANG|RESTIC_(REPOSITORY|PASSWORD_FILE|CACHE_DIR))$/.test(name)),
-      ).toEqual([]);
+      expect(Object.keys(env).filter((name) => !own.test(name) && !proxyAndCa.test(name))).toEqual([]);
       expect(args.join(' ')).not.toContain(world.repository);
     }
   });
