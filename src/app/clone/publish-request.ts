@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from '../../core/spec/yaml.ts';
 import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
+import { formatAddRequestMessage } from '../../core/trust/request/request-commit.ts';
 import { readRequest, requestPath } from '../../core/trust/request/request-file.ts';
 import { findRequestRules } from '../../core/trust/request/request-rules.ts';
 import { UsageError } from '../../core/usage-error.ts';
@@ -119,7 +120,7 @@ export async function prepareBranch(
   if ((await clone.file(parent, requestPath(id))) !== null)
     throw new UsageError(`${branch} now has another ${requestPath(id)}\n  help     choose another --id`);
   const files = [{ path: requestPath(id), bytes }];
-  const added = await (await clone.at(parent)).commit({ message: `Add request ${id}\n`, files, sign: true });
+  const added = await (await clone.at(parent)).commit({ message: formatAddRequestMessage(id), files, sign: true });
   return { commit: added, isMerged: false };
 }
 

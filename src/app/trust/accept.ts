@@ -28,5 +28,7 @@ async function verifyTip(ctx: OperationContext, tip: string): Promise<void> {
   const { trust } = ctx.deps;
   if (!trust || trust.deploy === 'none') return;
   const { verifyDeploy } = await import('../../operations/trust/verify-deploy.ts');
-  await verifyDeploy({ ...ctx.deps, trust: { ...trust, deploy: 'head' } }, await ctx.reader.read(tip), null);
+  await verifyDeploy({ ...ctx.deps, trust: { ...trust, deploy: 'head' } }, await ctx.reader.read(tip), null, {
+    isReviewed: true,
+  });
 }

@@ -1,20 +1,23 @@
 // Enforces `trust.deploy`: `head` verifies the tip's signature, and `all` every commit since the last accepted one.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { getTrustHelp } from '../../core/trust/authorisation-codes.ts';
 import type { PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
 import type { PolicyVersion } from '../../core/trust/policy/policy-file.ts';
 import { listDeploySigners } from '../../core/trust/policy/policy-rule.ts';
 import { findSignerPrincipal, loadPolicySigners, type PolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import { isSignedForOneFile } from '../../core/trust/request/request-commit.ts';
 import { SIGNATURE_REASONS } from '../../core/trust/signature/signature-reasons.ts';
 import { parseTrustRoots } from '../../core/trust/signature/trust-roots.ts';
 import { verifyObjectSignature } from '../../core/trust/signature/verify-signature.ts';
-import type { SignedObject } from '../../ports/source.ts';
+import type { SignedObject, Source } from '../../ports/source.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { deploysTheSame } from '../source/request-changes.ts';
 import { loadPolicyHistory } from './policy-history.ts';
 import { loadPolicySnapshot } from './policy-snapshot.ts';
 
 const MAX_COMMITS = 100_000;
+const MAX_REQUEST_COMMITS = 200;
 const SKEW_SECONDS = 300;
 
 export interface DeployVerification {
@@ -24,12 +27,14 @@ export interface DeployVerification {
 
 /**
  * Verifies against the policy if there is a trust anchor, and otherwise against the host's allowed signers and keyring.
- * `before` is the last accepted snapshot, if any, and determines which stacks changed. Throws NOT_VERIFIED.
+ * `before` is the last accepted snapshot, if any, and determines which stacks changed. `isReviewed` states that the
+ * operator accepts what lies below the tip. Throws NOT_VERIFIED.
  */
 export async function verifyDeploy(
   deps: Dependencies,
   snapshot: FleetSnapshot,
   before: FleetSnapshot | null,
+  { isReviewed = false } = {},
 ): Promise<DeployVerification> {
   const { trust, source } = deps;
   if (!trust || trust.deploy === 'none') return { signer: null };
@@ -38,24 +43,67 @@ export async function verifyDeploy(
   // On the first run, start at the genesis commit. The anchor vouches for the history before it.
   const since = accepted ?? trust.anchor?.genesis ?? null;
   const commits = new Set([tip, ...(trust.deploy === 'all' ? await source.commitsSince(tip, since, MAX_COMMITS) : [])]);
+  const vouchers = trust.deploy === 'head' && !isReviewed ? await listVouchers(source, tip, since) : null;
   const verifyCommit = trust.anchor
-    ? await createPolicyVerifier(deps, tip, accepted, commits)
+    ? await createPolicyVerifier(deps, tip, accepted, new Set([...commits, ...(vouchers ?? [])]))
     : await createKeyFileVerifier(deps);
   const changed = findChangedStacks(snapshot, before);
-  let signer: string | null = null;
-  for (const oid of commits) {
+  const check = async (oid: string, note = ''): Promise<string | Fault> => {
     const result = await findCommitSigner(source, oid, verifyCommit);
     const refuse = (message: string, reason: string) =>
-      new Fault('NOT_VERIFIED', `commit ${oid.slice(0, 12)} is not accepted: ${message}`, {
+      new Fault('NOT_VERIFIED', `commit ${oid.slice(0, 12)} is not accepted${note}: ${message}`, {
         data: { commit: oid, reason },
       });
-    if ('refusal' in result) throw refuse(result.refusal, result.reason);
+    if ('refusal' in result) return refuse(result.refusal, result.reason);
     const denied = changed.find((stack) => !result.mayDeploy(stack));
-    if (denied !== undefined)
-      throw refuse(`it is signed by ${result.name}, who may not deploy ${denied}`, 'not-a-deployer');
-    if (oid === tip) signer = result.name;
+    if (denied === undefined) return result.name;
+    return refuse(`it is signed by ${result.name}, who may not deploy ${denied}`, 'not-a-deployer');
+  };
+  let signer: string | null = null;
+  for (const oid of commits) {
+    const result = await check(oid);
+    if (result instanceof Fault) throw result;
+    if (oid === tip) signer = result;
   }
+  let refusal: Fault | null = null;
+  for (const oid of vouchers ?? []) {
+    const result = await check(oid, ', and the signature of a request or policy above it does not cover it');
+    if (!(result instanceof Fault)) return { signer };
+    refusal = result;
+  }
+  if (refusal) throw refusal;
   return { signer };
+}
+
+/**
+ * A commit that Windlass signed for a request or a policy vouches for nothing below it, which its signer was not shown.
+ * For such a tip, this lists the commits that deploy the same as its parent, of which a deployer must have signed one. It returns null
+ * if the tip's own signature is enough.
+ */
+async function listVouchers(source: Source, tip: string, since: string | null): Promise<readonly string[] | null> {
+  const isForOneFile = async (oid: string): Promise<boolean> => {
+    const object = await source.object(oid).catch(ignoreCodes('GIT_TOO_LARGE'));
+    return Boolean(object && isSignedForOneFile(object));
+  };
+  if (!(await isForOneFile(tip))) return null;
+  let [oid] = (await source.commit(tip)).parents;
+  if (oid === undefined) return null;
+  // A missing genesis commit is refused by the verifier, with its own help.
+  if (since !== null && (await deploysTheSame(source, since, oid).catch(ignoreCodes('GIT_OBJECT_MISSING'))))
+    return null;
+  const vouchers: string[] = [];
+  for (let count = 0; count < MAX_REQUEST_COMMITS; count++) {
+    // The walk ends at a merge, whose parent could be an old signed commit that the branch has long left behind.
+    const [parent, ...others]: readonly string[] = (await source.commit(oid)).parents;
+    if (parent === undefined || others.length > 0 || !(await deploysTheSame(source, parent, oid)))
+      return [...vouchers, oid];
+    if (!(await isForOneFile(oid))) vouchers.push(oid);
+    oid = parent;
+  }
+  if (vouchers.length > 0) return vouchers;
+  throw new Fault('NOT_VERIFIED', `the last ${MAX_REQUEST_COMMITS} commits are signed only for requests or policies`, {
+    data: { commit: tip, reason: 'no-signature' },
+  });
 }
 
 /** An oversized commit is refused as unverified rather than reported as a repository error. */
