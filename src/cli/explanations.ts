@@ -7,6 +7,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   APP_UNKNOWN: 'a stack uses an app that is in neither the fleet nor the bundled catalog; see `windlass catalog list`',
   BACKUP_FILE_UNUSED: 'a plain Compose project does not use backup.yaml; its backup settings belong in stack.yaml',
   MOUNT_NOT_SHARED: "a relative mount outside the stack's folder is not shared with other stacks",
+  HOST_INPUT_ASSUMED: '`check` used stand-ins for variables or env files that are not in git',
   COMPOSE_VARIABLE_UNSET: 'a Compose file uses a variable that is set in neither `vars` nor a .env file',
   MOUNT_VARIABLE_UNSET: 'the source of a bind mount contains an unset variable, so another host path would be mounted',
   NODE_OVERLAY_SETTING: "a node's overlay would choose another name or other Compose files than git does",

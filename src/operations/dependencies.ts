@@ -37,6 +37,8 @@ export interface Settings {
   readonly nodes: Readonly<Record<string, NodeFacts>>;
   /** Set for a check in a clone without settings, where the controller's nodes are not known. */
   readonly acceptsAnyNode?: boolean;
+  /** Set for a check in CI: no engine is asked, and stand-ins replace the variables and env files that git lacks. */
+  readonly lacksHost?: boolean;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
   /** The schemes of the external secret stores, such as `op`. */

@@ -1,15 +1,17 @@
-// Checks a pull request: its documents, its requests and its changes to trust/.
+// Checks a pull request: its documents and Compose files, its requests and its changes to trust/.
 
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { StatusReading } from '../../core/published/document.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
-import type { OperationContext } from '../../operations/context.ts';
+import { OperationContext } from '../../operations/context.ts';
+import type { HostFiles } from '../../ports/host-files.ts';
 import type { Call, Detailed } from '../call.ts';
 import type { CloneService } from '../clone/clone-service.ts';
 import type { TrustChanges } from '../clone/trust-changes.ts';
 import { createPlan, type PlanView } from '../deployments/plan.ts';
 import { type PlanResult, toPlanResult } from '../deployments/plan-result.ts';
 import type { CheckedRequest } from '../published/check-outcomes.ts';
-import { validateDeclarations } from './validate.ts';
+import { collectDiagnostics } from './validate.ts';
 
 export interface CheckInput {
   /** Also plans the deploy, which needs the engine. */
@@ -34,6 +36,8 @@ export interface PullRequestResult {
 
 export interface PullRequestDetails {
   readonly view: PlanView | null;
+  /** The errors that prevented a stack from being checked. */
+  readonly faults: readonly Fault[];
   readonly skippedRequests: boolean;
   /** True if every change to trust/ is allowed and no new request lacks a signature. */
   readonly isAuthorised: boolean;
@@ -47,7 +51,9 @@ export async function checkPullRequest(
   { localClone, openClone }: CheckCall,
 ): Promise<Detailed<PullRequestResult, PullRequestDetails>> {
   const { evaluateCloneRequests, isPassing, listRequestIds } = await import('../clone/check-pull-request.ts');
-  const { snapshot, diagnostics } = await validateDeclarations(ctx);
+  const { snapshot, diagnostics: found, faults } = await collectDiagnostics(plan ? ctx : await withoutHost(ctx));
+  const noCompose = faults.find(({ code }) => code === 'COMPOSE_MISSING');
+  const diagnostics = noCompose ? [...found, describeMissingCompose(noCompose)] : found;
   const view = plan ? await createPlan(ctx) : null;
   const ids = listRequestIds(snapshot);
   const trust = (await localClone?.listTrustChanges()) ?? [];
@@ -70,9 +76,38 @@ export async function checkPullRequest(
     },
     details: {
       view,
+      faults: faults.filter(({ code }) => code !== 'COMPOSE_MISSING'),
       skippedRequests: ids.length > 0 && isTrustRefused,
       isAuthorised: !isTrustRefused && rows.every(isPassing),
       reading,
     },
   };
+}
+
+const describeMissingCompose = ({ code, message, help }: Fault): Diagnostic => ({
+  severity: 'warning',
+  code,
+  summary: `the Compose files were not checked: ${message}`,
+  help,
+});
+
+const EMPTY_HOST: HostFiles = {
+  overlay: null,
+  allowedDirectories: [],
+  stat: async () => null,
+  inspect: async () => null,
+  read: (path) => Promise.reject(new Fault('HOST_FILE_REFUSED', `${path} is not read without an overlay`)),
+  async *walk() {},
+};
+
+/** The host appears empty unless it has the configured overlay. Nothing that is resolved this way is stored. */
+async function withoutHost({ deps }: OperationContext): Promise<OperationContext> {
+  const { overlay, isOverlayOnNode } = deps.hostFiles;
+  const hasOverlay = overlay !== null && !isOverlayOnNode && (await deps.hostFiles.stat(overlay).catch(ignoreFault));
+  return new OperationContext({
+    ...deps,
+    ...deps.state.openScratchCopy(),
+    settings: { ...deps.settings, lacksHost: true },
+    hostFiles: hasOverlay ? deps.hostFiles : EMPTY_HOST,
+  });
 }

@@ -13,6 +13,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
 import { hasNodeOverlay } from '../../operations/overlay/setting.ts';
 import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
+import { tolerateHostInputs } from '../../operations/resolve/inputs/stand-ins.ts';
 import { tolerateMissingKeys } from '../../operations/sops/decrypt.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { Call, Detailed } from '../call.ts';
@@ -82,35 +83,38 @@ async function warnAboutUncommitted(ctx: OperationContext, { note }: Call): Prom
  * Returns all diagnostics of the newest commit, including its requests and policies. It resolves every stack, so
  * Compose's errors are included.
  */
-async function collectDiagnostics(ctx: OperationContext): Promise<{
+export async function collectDiagnostics(ctx: OperationContext): Promise<{
   readonly snapshot: FleetSnapshot;
   readonly diagnostics: readonly Diagnostic[];
   readonly faults: readonly Fault[];
 }> {
   const { snapshot, diagnostics: declared } = await validateDeclarations(ctx);
+  const { lacksHost = false } = ctx.deps.settings;
   const diagnostics = [...declared];
   const faults: Fault[] = [];
   const claimants: { name: string; resolved: { desired: Desired } }[] = [];
   await Promise.all(
     [...snapshot.fleet.stacks.values()].map(async (stack) => {
+      const found: Diagnostic[] = [];
       try {
         // The local resolver serves the other nodes, so that validation contacts only those that hold an overlay.
-        const { resolver } = hasNodeOverlay(ctx.deps, stack.name) ? ctx.forStack(stack) : ctx;
-        const resolved = await resolver.resolve(stack, snapshot, undefined, { closed: true });
+        const { resolver } = !lacksHost && hasNodeOverlay(ctx.deps, stack.name) ? ctx.forStack(stack) : ctx;
+        const resolved = await resolver.resolve(stack, snapshot, undefined, { closed: true, allowBlocked: lacksHost });
         const { desired } = resolved;
         claimants.push({ name: stack.name, resolved });
-        diagnostics.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));
-        diagnostics.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
+        found.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));
+        found.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
         // The loader has already checked a plain project's service names against its Compose file, so skip
         // duplicates.
         const reported = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
         for (const diagnostic of await validateHookReferences(ctx.deps, stack, snapshot, desired, null))
-          if (!reported.has(JSON.stringify([diagnostic.code, diagnostic.place]))) diagnostics.push(diagnostic);
+          if (!reported.has(JSON.stringify([diagnostic.code, diagnostic.place]))) found.push(diagnostic);
       } catch (error) {
-        if (error instanceof Error && 'diagnostics' in error)
-          diagnostics.push(...tolerateMissingKeys(stack, error.diagnostics as Diagnostic[]));
+        if (error instanceof Error && 'diagnostics' in error) found.push(...(error.diagnostics as Diagnostic[]));
         else faults.push(asFault(error, 'COMPOSE_FAILED'));
       }
+      const tolerated = tolerateMissingKeys(stack, found);
+      diagnostics.push(...(lacksHost ? await tolerateHostInputs(ctx.deps, stack, tolerated) : tolerated));
     }),
   );
   const selfConflicting = new Set(
@@ -143,7 +147,7 @@ function checkUpdateConfigs({ name, place }: LoadedStack, desired: Desired): rea
 }
 
 /** Checks the documents without resolving the stacks through Compose. */
-export async function validateDeclarations(ctx: OperationContext): Promise<{
+async function validateDeclarations(ctx: OperationContext): Promise<{
   readonly snapshot: FleetSnapshot;
   readonly diagnostics: readonly Diagnostic[];
 }> {

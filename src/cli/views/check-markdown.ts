@@ -47,6 +47,9 @@ export function formatCheckMarkdown(
   return joinBlocks([
     `### Check: ${plural(stacks, 'stack')}, ${plural(errors, 'error')}, ${plural(requests.length, 'request')}`,
     formatDiagnosticsMarkdown(diagnostics),
+    details.faults.length > 0
+      ? `**${plural(details.faults.length, 'stack')} could not be checked.** The log has the reason.`
+      : null,
     ...trust.map(formatTrustChanges),
     details.skippedRequests ? `Requests are not evaluated until the errors in ${code('trust/')} are fixed.` : null,
     requests.length > 0

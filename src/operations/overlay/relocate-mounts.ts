@@ -70,7 +70,7 @@ async function planLocations(resolution: Resolution, model: string): Promise<Rea
     locations.set(path, join(treeDir, toOutsidePath(path)));
     if (isFromArchive(deps, resolution)) continue;
     const { overlay } = deps.hostFiles;
-    resolution.block({
+    resolution.blockUnlessSupplied({
       code: 'PATH_OUTSIDE',
       summary: `the mount source ${path} is outside the repository${overlay ? `, and ${resolve(overlay, path)} does not exist` : ''}`,
       help: `${overlay ? 'create it' : 'pass the checkout that it is relative to as `--overlay`'}, or use an absolute path`,

@@ -21,6 +21,7 @@ import { digestInputs } from './digests/input-digests.ts';
 import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
+import { addStandIns } from './inputs/stand-ins.ts';
 import { refuseHostAccess, refuseRemoteFiles } from './refuse-host-access.ts';
 import type { Resolution } from './resolution.ts';
 import { MODEL_REWRITES } from './stages.ts';
@@ -36,15 +37,16 @@ export async function buildModel(
   const inputs = await stageInputs(resolution, declaration);
   refuseRemoteFiles(resolution, inputs);
   await checkNodeChoices(resolution);
+  const staged = resolution.deps.settings.lacksHost
+    ? await addStandIns(resolution, declaration, inputs)
+    : { ...declaration, ...inputs };
   const folder = await resolution.deps.files.scratch();
   try {
     const scratch = await fillScratch(resolution, folder.directory);
-    return await runCompose(resolution, { ...declaration, ...inputs }, context, scratch).catch(
-      async (error: unknown) => {
-        if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
-        throw resolution.invalid(await describeComposeError(resolution, error, scratch));
-      },
-    );
+    return await runCompose(resolution, staged, context, scratch).catch(async (error: unknown) => {
+      if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
+      throw resolution.invalid(await describeComposeError(resolution, error, scratch));
+    });
   } finally {
     await folder.dispose();
   }

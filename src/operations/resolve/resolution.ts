@@ -117,6 +117,11 @@ export class Resolution implements ResolveRequest {
     this.#report('error', finding);
   }
 
+  /** For something that the controller's host may supply, so a check without that host only warns. */
+  blockUnlessSupplied(finding: Finding): void {
+    this.#report(this.deps.settings.lacksHost ? 'warning' : 'error', finding);
+  }
+
   /** The error to throw when no model can be produced. It includes earlier errors, which are often the cause. */
   invalid(...findings: readonly Finding[]): InvalidStack {
     for (const finding of findings) this.block(finding);

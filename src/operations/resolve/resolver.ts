@@ -52,7 +52,8 @@ export class Resolver {
     if (this.#composeVersion !== '') return;
     // The stack of another node needs only Compose, so it can be validated on a host without an engine. A Swarm stack
     // may use another manager.
-    if (runtime !== 'swarm' && isOnOwnNode(this.#deps, stack)) await this.#checkEngine();
+    const needsEngine = runtime !== 'swarm' && isOnOwnNode(this.#deps, stack) && !this.#deps.settings.lacksHost;
+    if (needsEngine) await this.#checkEngine();
     this.#composeVersion = await this.#readComposeVersion();
   }
 

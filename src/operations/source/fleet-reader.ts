@@ -63,7 +63,9 @@ export class FleetReader {
       bundled: settings.bundled,
       repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
-      hasOverlay: (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) || Boolean(source.variant?.(commit)),
+      hasOverlay:
+        (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) ||
+        Boolean(source.variant?.(commit) || settings.lacksHost),
       overlayNodes: [...(nodePorts ?? [])].flatMap(([node, ports]) => (ports.hostFiles.isOverlayOnNode ? node : [])),
       ...(settings.acceptsAnyNode
         ? {}

@@ -72,6 +72,8 @@ export class RequestReader {
 
   async #readHostFile(path: string): Promise<Text> {
     const { overlay, isOverlayOnNode, allowedDirectories } = this.#hostFiles;
+    // An empty file stands in for an env file. Nothing can stand in for a Compose file.
+    if (this.#deps.settings.lacksHost && overlay === null) return /\.ya?ml$/.test(path) ? { refused: 'missing' } : '';
     if ((overlay === null || isOverlayOnNode) && !isAbsolute(path)) return { refused: 'missing' };
     const hostPath = resolve(overlay ?? '/', path);
     if (isAbsolute(path) && !allowedDirectories.some((directory) => hostPath.startsWith(join(directory, '/'))))

@@ -6,10 +6,11 @@ import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
 import { formatCheckMarkdown } from '../../views/check-markdown.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
+import { formatFault } from '../../views/fault.ts';
 import { formatPlan } from '../../views/plan.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 
@@ -17,7 +18,7 @@ export const command: Command = {
   path: ['check'],
   summary: 'check a pull request in CI',
   details:
-    'Validates HEAD and reports missing approvals and changes to trust/. Needs a clone with full history. Passing does not guarantee that a request runs: only the controller knows about revoked keys, used requests and rewritten history.',
+    'Validates HEAD, with Compose if that is installed, and reports missing approvals and changes to trust/. Needs a clone with full history, but no engine, overlay or secrets. Passing does not guarantee that a request runs: only the controller knows about revoked keys, used requests and rewritten history.',
   usage: '',
   example: 'windlass check -o markdown >> "$GITHUB_STEP_SUMMARY"',
   arity: [0, 0],
@@ -73,7 +74,11 @@ export const command: Command = {
         if (row.state === 'refused') io.print(`  ${getTrustHelp(row.reason as Parameters<typeof getTrustHelp>[0])}`);
       }
     }
+    const [fault] = details.faults;
+    if (fault)
+      io.log(`${plural(details.faults.length, 'stack')} could not be checked\n${formatFault(io.stderrPainter, fault)}`);
     if (errors.length > 0) return EXIT.usage;
+    if (fault) return toExitCode(fault);
     return details.isAuthorised ? EXIT.done : EXIT.refused;
   },
 };

@@ -53,7 +53,9 @@ export async function convertBind(context: BindContext, volume: ComposeJson): Pr
   const entries = tracked.list(path);
   const overlayFile = entries.length === 0 ? await findOverlayFile(resolution, written) : null;
   if (entries.length === 0 && overlayFile === null)
-    return refuse(context, `${shown}, which is not in git`, `commit it and mount it with \`:ro\`; ${DATA_HELP}`);
+    return refuse(context, `${shown}, which is not in git`, `commit it and mount it with \`:ro\`; ${DATA_HELP}`, {
+      mayBeInOverlay: volume.read_only === true,
+    });
   if (!volume.read_only)
     return refuse(context, `${shown} writable`, `add \`:ro\` if the service only reads it; ${DATA_HELP}`);
 
@@ -144,8 +146,13 @@ async function isExecutableOnHost({ deps }: Resolution, path: string): Promise<b
   return false;
 }
 
-function refuse({ resolution, service, place }: BindContext, what: string, help: string): ConvertedBind {
-  resolution.block({
+function refuse(
+  { resolution, service, place }: BindContext,
+  what: string,
+  help: string,
+  { mayBeInOverlay = false } = {},
+): ConvertedBind {
+  resolution[mayBeInOverlay ? 'blockUnlessSupplied' : 'block']({
     code: 'SWARM_MOUNT_REFUSED',
     summary: `service ${service} mounts ${what}`,
     detail: 'the nodes of a Swarm have no copy of the repository, so a relative mount must become read-only configs',

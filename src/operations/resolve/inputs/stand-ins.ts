@@ -1,0 +1,102 @@
+// Lets a check in CI resolve a stack without the controller's host: the variables and env files that git lacks get
+// stand-ins, so that Compose still reaches the mistakes behind them.
+import { findUnset, interpolate } from '../../../core/render/interpolation.ts';
+import type { Diagnostic } from '../../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { formatNameList } from '../../../core/spec/suggest.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
+import { describeUnset } from '../check-variables.ts';
+import type { Declaration } from '../declaration.ts';
+import type { Resolution } from '../resolution.ts';
+import { type StagedInputs, stageInputs } from './stage-inputs.ts';
+
+/** A number passes as a name, a tag, a size and a port. Each variable gets its own, so that no two ports collide. */
+const FIRST_NUMBER = 61_700;
+const NUMBERS = 100;
+const STAND_IN = /617\d\d/;
+/** Compose gets these from Windlass, or is configured by them. */
+const RESERVED_VARIABLE = /^(?:PATH|HOME|LANG|(?:COMPOSE|DOCKER|LD)_\w*)$/;
+
+/** Returns the declaration and the inputs to use in place of `found`. */
+export async function addStandIns(
+  resolution: Resolution,
+  declaration: Declaration,
+  found: StagedInputs,
+): Promise<Declaration & StagedInputs> {
+  const unset = new Set(
+    found.sourceTexts?.flatMap((text) => findUnset(interpolate(text.replace(/^\s*#.*/gm, ''), found.lookup))),
+  );
+  const names = [...unset].filter((name) => !RESERVED_VARIABLE.test(name));
+  const inMounts = new Set(found.unsetMounts.flatMap(({ variables }) => variables));
+  const values = names.map((name, index) => [
+    name,
+    `${inMounts.has(name) ? '/' : ''}${FIRST_NUMBER + (index % NUMBERS)}`,
+  ]);
+  const completed = { ...declaration, environment: { ...Object.fromEntries(values), ...declaration.environment } };
+  // A variable can be part of a file's name.
+  const inputs = names.length === 0 ? found : await stageInputs(resolution, completed);
+
+  const literalEnvFiles = new Map(inputs.literalEnvFiles);
+  const missing = new Set<string>();
+  const assumeEmpty = (path: string): void => {
+    missing.add(path);
+    if (!path.startsWith('/')) resolution.staged.set(path, new Uint8Array());
+  };
+  for (const path of inputs.envFiles ?? [])
+    if (!resolution.tracked.get(path) && !resolution.staged.has(path)) assumeEmpty(path);
+  for (const [service, files] of inputs.serviceEnvFiles) {
+    for (const { reference, values } of files)
+      if (values === null && !reference.isOptional) assumeEmpty(reference.path);
+    // Compose opens an absolute path itself, so that entry is taken out of the list.
+    const references = files.map(({ reference }) => reference);
+    const relative = references.filter(({ path }) => !path.startsWith('/'));
+    if (relative.length < references.length) literalEnvFiles.set(service, relative);
+  }
+  const assumed = [...describeUnset(resolution, names), ...missing];
+  if (assumed.length > 0)
+    resolution.warn({
+      code: 'HOST_INPUT_ASSUMED',
+      summary: `not in git, so the controller must supply: ${formatNameList(assumed, 10)}`,
+      help: "run `windlass validate` on the controller's host to check with the real values",
+    });
+  return { ...completed, ...inputs, literalEnvFiles };
+}
+
+/** Turns the errors that the controller's own files or variables could remove into warnings. */
+export async function tolerateHostInputs(
+  deps: Dependencies,
+  stack: LoadedStack,
+  diagnostics: readonly Diagnostic[],
+): Promise<readonly Diagnostic[]> {
+  const results: Diagnostic[] = [];
+  for (const diagnostic of diagnostics) {
+    const isDoubtful = diagnostic.severity === 'error' && (await mayDependOnHost(deps, stack, diagnostic));
+    const note = 'this may depend on files or variables that only the controller has: run `windlass validate` there';
+    results.push(isDoubtful ? { ...diagnostic, severity: 'warning', help: note } : diagnostic);
+  }
+  return results;
+}
+
+async function mayDependOnHost(
+  { source }: Dependencies,
+  { files, layout, place: stackPlace }: LoadedStack,
+  { code, summary, place = stackPlace }: Diagnostic,
+): Promise<boolean> {
+  const readText = async (path: string): Promise<string> => {
+    const entry = files.find((file) => file.path === path);
+    return entry ? Buffer.from(await source.blob(entry.oid, MAX_PROJECT_FILE_BYTES)).toString() : '';
+  };
+  const readProject = async (): Promise<string> =>
+    (await Promise.all((layout.kind === 'compose' ? layout.files : []).map(readText))).join('\n');
+  if (code === 'REFERENCE_MISSING' || code === 'HOST_FILE_REFUSED' || code === 'MOUNT_VARIABLE_UNSET') return true;
+  if (code === 'COMPOSE_EMPTY') return /\bprofiles\b/.test(await readProject());
+  // The remaining patterns are Compose's words.
+  if (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary)) return false;
+  if (STAND_IN.test(summary)) return true;
+  if (code !== 'COMPOSE_INVALID') return false;
+  if (/no such file|file .* not found|find env file|required variable/.test(summary)) return true;
+  // Without a position, any variable may be the cause.
+  if (JSON.stringify(place) === JSON.stringify(stackPlace)) return (await readProject()).includes('$');
+  return ((await readText(place.file)).split('\n')[place.line - 1] ?? '').slice(place.column - 1).includes('$');
+}
