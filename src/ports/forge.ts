@@ -39,6 +39,8 @@ export interface CommitStatus {
   /** One line. It is shortened to 140 characters. */
   readonly description: string;
   readonly url?: string;
+  /** The number of the pull request that must show the status. Only a forge with pipelines needs it. */
+  readonly pullRequest?: number;
 }
 
 export interface ForgeAccess {
@@ -58,6 +60,8 @@ export interface Forge {
   readonly repository: string;
   /** Whether the settings allow previews of pull requests from forks. The lists contain them either way. */
   readonly allowsForks: boolean;
+  /** Whether a status belongs to one pipeline, and so must be set again whenever the pull request gets a new one. */
+  readonly hasPipelines: boolean;
   /** The longest comment body, in UTF-8 bytes. A longer one is truncated. */
   readonly maxCommentBytes: number;
   /** Returns the open pull requests into a branch, newest first, and at most 1,000. */

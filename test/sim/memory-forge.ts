@@ -8,6 +8,7 @@ export class MemoryForge implements Forge {
   kind: ForgeKind = 'gitea';
   repository = 'acme/fleet';
   allowsForks = false;
+  hasPipelines = false;
   maxCommentBytes = 60_000;
   /** While this is set, every call throws it. */
   failure: Fault | null = null;

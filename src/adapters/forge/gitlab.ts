@@ -1,13 +1,11 @@
 // The REST API of GitLab, which calls pull requests "merge requests" and comments "notes".
-import type { CommitStatus, PullRequest } from '../../ports/forge.ts';
-import { type ApiClient, type ApiRequest, PAGE_SIZE } from './api-client.ts';
+import type { PullRequest } from '../../ports/forge.ts';
+import { PAGE_SIZE } from './api-client.ts';
+import { setCommitStatus } from './gitlab-status.ts';
 import type { JsonValue } from './json-value.ts';
 import { type Platform, readTokenUser } from './platform.ts';
 
 const DEVELOPER_ACCESS_LEVEL = 30;
-const STATES = { pending: 'pending', success: 'success', failure: 'failed' } as const;
-/** GitLab refuses to update a pending status, so its text must stay true for as long as it is pending. */
-const PENDING_DESCRIPTION = 'See the comment on the merge request';
 
 export function createPlatform(repository: string): Platform {
   const root = `/projects/${encodeURIComponent(repository)}`;
@@ -51,6 +49,7 @@ export function createPlatform(repository: string): Platform {
     commentUpdateMethod: 'PUT',
     commentAuthorField: 'author',
 
+    hasPipelines: true,
     setCommitStatus: (api, commit, status, signal) => setCommitStatus(api, root, commit, status, signal),
   };
 }
@@ -76,41 +75,4 @@ function parsePullRequest(json: JsonValue): PullRequest | null {
     mergeCommit: state === 'merged' ? (merged?.commit() ?? headCommit) : null,
     url: json.at('web_url').webUrl(),
   };
-}
-
-async function setCommitStatus(
-  api: ApiClient,
-  root: string,
-  commit: string,
-  status: CommitStatus,
-  signal?: AbortSignal,
-): Promise<void> {
-  const state = STATES[status.state];
-  const description = state === 'pending' ? PENDING_DESCRIPTION : status.description;
-  const { json } = await api.send({
-    path: `${root}/repository/commits/${commit}/statuses`,
-    query: { name: status.context, per_page: PAGE_SIZE },
-    signal,
-  });
-  const [newest] = json.list().sort((left, right) => right.at('id').integer() - left.at('id').integer());
-  if (
-    newest?.at('status').raw === state &&
-    newest.at('description').optionalText() === description &&
-    newest.at('target_url').optionalText() === (status.url ?? '')
-  )
-    return;
-  const request: ApiRequest = {
-    method: 'POST',
-    path: `${root}/statuses/${commit}`,
-    body: { state, name: status.context, description, target_url: status.url },
-    accept: [400, 404],
-    signal,
-  };
-  const response = await api.send(request);
-  if (response.status < 400) return;
-  const message = String(response.json.at('message').raw);
-  if (state === 'pending' && message.includes('Cannot transition status')) return;
-  // A status belongs to the pipeline of a branch. A commit that is on no branch can have none, and a retry cannot help.
-  if (message.includes('References for commit')) return;
-  throw api.createFault(request, response);
 }

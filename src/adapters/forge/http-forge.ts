@@ -34,6 +34,7 @@ class HttpForge implements Forge {
   readonly kind: ForgeKind;
   readonly repository: string;
   readonly allowsForks: boolean;
+  readonly hasPipelines: boolean;
   readonly maxCommentBytes = MAX_COMMENT_BYTES;
   readonly #platform: Platform;
   readonly #api: ApiClient;
@@ -43,6 +44,7 @@ class HttpForge implements Forge {
     this.kind = options.kind;
     this.repository = options.repository;
     this.allowsForks = options.allowsForks;
+    this.hasPipelines = platform.hasPipelines === true;
     this.#platform = platform;
     this.#api = new ApiClient(options, platform);
     this.#comments = new CommentWriter(this.#api, platform, options.readToken);

@@ -33,6 +33,8 @@ export interface Platform extends ApiConventions {
   /** The field of a comment that holds its author. */
   readonly commentAuthorField: string;
 
+  /** See `Forge.hasPipelines`. */
+  readonly hasPipelines?: true;
   setCommitStatus(api: ApiClient, commit: string, status: CommitStatus, signal?: AbortSignal): Promise<void>;
 }
 

@@ -1,10 +1,10 @@
 // Describes requests as their pull request comments do, including those that are not merged yet.
 import { Fault } from '../../core/fault.ts';
 import { decideRequestVerdict } from '../../core/markdown/request.ts';
-import { formatApproveCommand, formatRejectCommand } from '../../core/request/commands.ts';
+import { formatApproveCommand, formatRejectCommand, getHelpForAnyClone } from '../../core/request/commands.ts';
 import { listRequestFields, type RequestField } from '../../core/request/fields.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
-import { AUTHORISATION_CODES, type AuthorisationCode, getRequestHelp } from '../../core/trust/authorisation-codes.ts';
+import { AUTHORISATION_CODES, type AuthorisationCode } from '../../core/trust/authorisation-codes.ts';
 import type { IgnoredStatement } from '../../core/trust/request/request-evaluation.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listOpenPullRequests } from '../../operations/pull-requests/follow.ts';
@@ -101,7 +101,9 @@ function toReview(
     ...summary,
     ...facts,
     headline: verdict.headline,
-    help: needsHelp ? getRequestHelp(reason as AuthorisationCode, id) : null,
-    commands: lacksApprovals ? { approve: formatApproveCommand(summary), reject: formatRejectCommand(id) } : null,
+    help: needsHelp ? getHelpForAnyClone(reason as AuthorisationCode, summary) : null,
+    commands: lacksApprovals
+      ? { approve: formatApproveCommand(summary), reject: formatRejectCommand(id, summary.subject) }
+      : null,
   };
 }

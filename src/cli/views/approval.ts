@@ -3,6 +3,7 @@
 import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
 import { escapeInvisible } from '../../core/escape-text.ts';
+import { describeAftermath } from '../../core/request/aftermath.ts';
 import {
   formatInstant,
   getRequestTarget,
@@ -21,8 +22,13 @@ export const formatDetailRow = (key: string, text: string): string => `  ${key.p
 
 const shortenId = (archive: string): string => archive.slice(0, 12);
 
-/** Describes what the operation would permanently delete or replace. */
-export function describeDataLoss(request: Request): readonly string[] {
+/** Describes what the operation would permanently delete or replace, and the state that it leaves. */
+export const describeDataLoss = (request: Request): readonly string[] => [
+  ...describeOperation(request),
+  ...describeAftermath(request),
+];
+
+function describeOperation(request: Request): readonly string[] {
   switch (request.kind) {
     case 'Purge':
       return [
@@ -37,9 +43,6 @@ export function describeDataLoss(request: Request): readonly string[] {
         request.safety === 'none'
           ? 'The live data is not backed up first (safety: none) and is permanently lost.'
           : 'The live data is backed up first, so it can be restored.',
-        ...(request.then === 'follow-git'
-          ? []
-          : [`${getRequestTarget(request)} is then held at the restored state until it is resumed.`]),
       ];
     case 'Recover': {
       const names = listRequestTargets(request);

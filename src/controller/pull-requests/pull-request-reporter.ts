@@ -129,7 +129,8 @@ export class PullRequestReporter {
     );
     if (!report.isEmpty) follower.markCommented(pull.number);
     const isWritten = await this.#write(pull, memo, report);
-    if (isWritten && pull.merge && report.isFinal) follower.delete(pull.number);
+    const isOver = pull.merge ? report.isFinal : pull.closedAtMs !== undefined && !report.outlivesClosing;
+    if (isWritten && isOver) follower.delete(pull.number);
   }
 
   /** Returns null while the controller has not yet fetched the merge. */
@@ -145,7 +146,8 @@ export class PullRequestReporter {
     const signal = AbortSignal.any([stop, AbortSignal.timeout(SECTIONS_DEADLINE_MS)]);
     const { base, changedPaths } = await this.#readChanges(pull, memo, signal);
     const { source } = this.#mirror;
-    const input = { ctx, source, snapshot, head: pull.headCommit, base, changedPaths, mergeCommit, signal };
+    const isClosed = pull.closedAtMs !== undefined;
+    const input = { ctx, source, snapshot, head: pull.headCommit, base, changedPaths, mergeCommit, isClosed, signal };
     const sections: Section[] = [];
     for (const provide of this.#providers) {
       const section = await provide(input).catch((error: unknown) => this.#toFaultSection(pull, memo, error));
@@ -192,8 +194,11 @@ export class PullRequestReporter {
     const hasComment =
       (report.isEmpty && !pull.hasComment) ||
       (await attempt('comment', markdown, () => this.#forge.upsertComment(pull.number, context, markdown, stop)));
+    const needsPipeline = this.#forge.hasPipelines && pull.merge === null && pull.closedAtMs === undefined;
+    if (needsPipeline) delete memo.status;
+    const status = { context, state, description, ...(needsPipeline && { pullRequest: pull.number }) };
     const hasStatus = await attempt('status', `${state} ${description}`, () =>
-      this.#forge.setCommitStatus(pull.headCommit, { context, state, description }, stop),
+      this.#forge.setCommitStatus(pull.headCommit, status, stop),
     );
     return hasComment && hasStatus;
   }

@@ -2,13 +2,15 @@
 // data, are rounded, because each change edits the comment.
 
 import { plural } from '../plural.ts';
-import { formatApproveCommand, formatRejectCommand } from '../request/commands.ts';
+import { formatSigningCommand, getHelpForAnyClone } from '../request/commands.ts';
 import { formatDiscard, formatDiscarded, formatUtcMinute } from '../request/discard.ts';
 import { formatItemName } from '../request/item-name.ts';
 import { WAITING_REASON } from '../request/lifecycle.ts';
 import type { RequestedArchive, RequestSummary } from '../request/summary.ts';
 import { formatSize } from '../size.ts';
-import { AUTHORISATION_CODES, type AuthorisationCode, getRequestHelp } from '../trust/authorisation-codes.ts';
+import { AUTHORISATION_CODES, type AuthorisationCode } from '../trust/authorisation-codes.ts';
+import type { IgnoredStatement } from '../trust/request/request-evaluation.ts';
+import type { StatementType } from '../trust/statement.ts';
 import { code, codeBlock, joinBlocks, list, table, text } from './markdown.ts';
 
 export interface RequestView {
@@ -18,6 +20,13 @@ export interface RequestView {
   /** The other fields of the request file that decide what it does, such as the target of a clone. */
   readonly fields: readonly (readonly [name: string, value: string])[];
   readonly nowMs: number;
+  /** Whether the pull request was closed without a merge. */
+  readonly isClosed?: boolean;
+  /** What is left to do once the request has run. */
+  readonly aftermath?: readonly string[];
+  /** The reasons that signers gave, oldest first. */
+  readonly said?: readonly { readonly type: StatementType; readonly principal: string; readonly reason: string }[];
+  readonly ignored?: readonly IgnoredStatement[];
 }
 
 export interface RequestVerdict {
@@ -28,6 +37,18 @@ export interface RequestVerdict {
 
 const HOUR_MS = 3600_000;
 const DAY_MS = 24 * HOUR_MS;
+
+const MAX_LISTED = 10;
+/** These only repeat a signature that counts. */
+const REPETITIONS: ReadonlySet<string> = new Set(['same-person', 'statement-repeated']);
+
+const SIGNER_VERBS: Readonly<Record<StatementType, string>> = {
+  request: 'requested',
+  approve: 'approved',
+  reject: 'rejected',
+  withdraw: 'withdrew',
+  policy: 'signed',
+};
 
 const ENDINGS: Readonly<Record<string, string>> = {
   failed: 'Failed',
@@ -50,33 +71,43 @@ export function decideRequestVerdict(summary: RequestSummary, isMerged: boolean)
   return { state: 'failure', headline: ENDINGS[state] ?? 'Refused' };
 }
 
+/** Whether a requester has signed it, and it could still run. */
+const isRequestLive = ({ requester, isFinished, state }: RequestSummary): boolean =>
+  requester !== null && !isFinished && !['claimed', 'executing', 'gone'].includes(state);
+
 export function formatRequest(view: RequestView): string {
   const { summary, isMerged } = view;
   const { id, kind, stacks, state, warnings, items } = summary;
   const title = kind === null ? 'Request' : `${kind} of ${stacks.map(code).join(', ')}`;
   const hasEnded = summary.isFinished && items.length > 0;
+  const isAbandoned = view.isClosed === true && !isMerged && isRequestLive(summary);
   return joinBlocks([
-    `### ${title}: ${decideRequestVerdict(summary, isMerged).headline}`,
+    `### ${title}: ${isAbandoned ? 'Closed, but still live' : decideRequestVerdict(summary, isMerged).headline}`,
+    isAbandoned ? formatWithdrawal(summary) : null,
+    !isMerged && state === 'succeeded' ? 'This request has already run. The merge only records it.' : null,
     explainState(view),
     ...warnings.map((warning) => `**Warning:** ${text(warning)}`),
     table(['Request', code(id)], listRows(view)),
+    formatSignerReasons(view),
+    formatIgnored(view),
     formatLosses(summary),
+    formatAftermath(view),
     hasEnded
       ? `**Results**\n\n${list(items.map((item) => `${code(formatItemName(item.item))} ${text(item.state)}`))}`
       : null,
-    state === 'awaitingApprovals' ? formatCommands(summary) : null,
+    isAbandoned ? null : formatCommands(summary),
   ]);
 }
 
 function explainState({ summary, isMerged }: RequestView): string | null {
-  const { id, state, reason, detail, snapshot } = summary;
+  const { state, reason, detail, snapshot } = summary;
   if (['awaitingApprovals', 'ready', 'claimed', 'executing'].includes(state)) return null;
   if (reason === 'delay-running' && !isMerged)
     return "It runs when the policy's `minDelay` has passed after the merge.";
   // The free space in the detail changes at every poll.
   if (reason === WAITING_REASON && snapshot?.waitCode) return `It waits for free space (${code(snapshot.waitCode)}).`;
   const isExplained = state !== 'succeeded' && Object.hasOwn(AUTHORISATION_CODES, reason);
-  const help = isExplained ? text(getRequestHelp(reason as AuthorisationCode, id)) : null;
+  const help = isExplained ? text(getHelpForAnyClone(reason as AuthorisationCode, summary)) : null;
   const cause = [state === 'succeeded' ? '' : code(reason), text(detail)].filter(Boolean).join(': ');
   return joinBlocks([cause, help]);
 }
@@ -130,9 +161,55 @@ function formatLosses({ discards, storage, state, isFinished, kind }: RequestSum
   return `**What will be lost**\n\n${list(lines.map(text))}`;
 }
 
-const formatCommands = (summary: RequestSummary): string =>
+const formatList = (title: string, items: readonly string[]): string | null =>
+  items.length === 0 ? null : `**${title}**\n\n${list(items)}`;
+
+function formatSignerReasons({ summary, said = [] }: RequestView): string | null {
+  const given = said.filter(({ type, reason }) => type !== 'request' || reason !== summary.justification);
+  const lines = given.map(({ type, principal, reason }) => `${code(principal)} ${SIGNER_VERBS[type]}: ${text(reason)}`);
+  // The reason of a rejection must not be pushed out by later approvals.
+  const kept = lines.filter((_, index) => given[index]?.type === 'reject' || index >= lines.length - MAX_LISTED);
+  return formatList('What the signers said', kept);
+}
+
+/** The details are left out, because they can name files on the controller's host. */
+function formatIgnored({ summary, ignored = [] }: RequestView): string | null {
+  if (summary.isFinished) return null;
+  // Anyone who can push can add unverified statements, so those of known signers come first.
+  const lines = ignored
+    .filter(({ reason }) => !REPETITIONS.has(reason))
+    .toSorted((a, b) => Number(a.principal === null) - Number(b.principal === null))
+    .map(({ principal, oid, reason }) => {
+      const signer = principal === null ? `${code(oid.slice(0, 12))}, whose signer is not verified` : code(principal);
+      return `${signer} (${code(reason)}): ${text(getHelpForAnyClone(reason, summary))}`;
+    });
+  const unique = [...new Set(lines)];
+  const rest = unique.length > MAX_LISTED ? [`and ${unique.length - MAX_LISTED} more`] : [];
+  return formatList('Signatures that do not count', [...unique.slice(0, MAX_LISTED), ...rest]);
+}
+
+function formatAftermath({ summary: { isFinished, state }, aftermath = [] }: RequestView): string | null {
+  const willNotRun = state === 'gone' || (isFinished && state !== 'succeeded');
+  return willNotRun ? null : formatList('Afterwards', aftermath.map(text));
+}
+
+/** Each command has a block of its own, because a forge's copy button takes the whole block. */
+const formatCommand = (action: 'approve' | 'reject' | 'withdraw', summary: RequestSummary): string =>
+  codeBlock(formatSigningCommand(action, summary), 'sh');
+
+function formatCommands(summary: RequestSummary): string | null {
+  if (!isRequestLive(summary) || summary.state === 'refused') return null;
+  const signing = ['Sign in your own clone. A review on this page does not count.', formatCommand('approve', summary)];
+  return joinBlocks([
+    ...(summary.state === 'awaitingApprovals' ? signing : []),
+    `To stop the request, run ${code(formatSigningCommand('reject', summary))}.`,
+  ]);
+}
+
+const formatWithdrawal = (summary: RequestSummary): string =>
   joinBlocks([
-    'Sign in your own clone. A review on this page does not count.',
-    codeBlock(formatApproveCommand(summary), 'sh'),
-    `To stop the request, run ${code(formatRejectCommand(summary.id))}.`,
+    `Closing a pull request cancels no signature. Until the request expires, it runs if it has its approvals and anyone puts its file on the deployed branch. To cancel it, ${code(summary.requester ?? '')} withdraws it:`,
+    formatCommand('withdraw', summary),
+    'Or an approver rejects it:',
+    formatCommand('reject', summary),
   ]);

@@ -1,17 +1,34 @@
 // Builds the commands that pull request comments and the dashboard offer for pasting into a shell.
+import { type AuthorisationCode, getRequestHelp } from '../trust/authorisation-codes.ts';
+import type { ReasonCode } from '../trust/signature/signature-reasons.ts';
 import type { RequestSummary } from './summary.ts';
 
 /** Quotes for POSIX shells, in which single quotes suppress every expansion. */
-const quote = (word: string): string =>
+export const quoteWord = (word: string): string =>
   /^[\w@%+:,./-][\w@%+:,./=-]*$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
-const formatCommand = (...words: readonly string[]): string => ['windlass', ...words].map(quote).join(' ');
+const formatCommand = (...words: readonly string[]): string => ['windlass', ...words].map(quoteWord).join(' ');
 
-/** The hash makes the command sign only the content that was shown with it. */
-export const formatApproveCommand = ({ id, subject }: Pick<RequestSummary, 'id' | 'subject'>): string =>
-  formatCommand('approve', id, '--push', ...(subject === null ? [] : ['--sha256', subject.slice(0, 16)]));
+type SignedFile = Pick<RequestSummary, 'id' | 'subject'>;
 
-export const formatRejectCommand = (id: string): string => formatCommand('reject', id, '--push');
+/**
+ * The command works in any clone, on any branch. The hash makes it sign only the content that was shown with it, and
+ * chooses among several files with this ID.
+ */
+export const formatSigningCommand = (
+  action: 'approve' | 'reject' | 'withdraw' | 'request sign',
+  { id, subject }: SignedFile,
+): string =>
+  formatCommand(...action.split(' '), id, '--push', ...(subject === null ? [] : ['--sha256', subject.slice(0, 16)]));
+
+export const formatApproveCommand = (file: SignedFile): string => formatSigningCommand('approve', file);
+
+export const formatRejectCommand = (id: string, subject: string | null = null): string =>
+  formatSigningCommand('reject', { id, subject });
+
+/** The help of a code for a reader whose clone has not checked out the request. */
+export const getHelpForAnyClone = (code: AuthorisationCode | ReasonCode, file: SignedFile): string =>
+  getRequestHelp(code, file.id, (action) => formatSigningCommand(action, file));
 
 export interface RestoreCommand {
   readonly archive: string;

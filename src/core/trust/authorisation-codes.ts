@@ -70,7 +70,7 @@ export const AUTHORISATION_CODES = {
     'The current content of the file has no valid requester signature. Run `git fetch --tags` in case one exists. Otherwise the requester must sign it with a commit, or with a tag if a merge dropped the signature: `windlass request sign ID --tag`.',
   ),
   'request-altered': request(
-    'The request was changed after it was signed, and the new content has no valid requester signature. Review the change (`git log -p -- requests/ID.yaml`) and restore the exact file to make the signatures valid again. If the change is intended, the requester must run `windlass request sign ID --tag`.',
+    'The request was changed after it was signed, and the new content has no valid requester signature. Review the change (`git log --all -p -- requests/ID.yaml`) and restore the exact file to make the signatures valid again. If the change is intended, the requester must run `windlass request sign ID --tag`.',
   ),
   'nonce-replayed': request('The request statement uses a nonce that was already consumed; sign the request again.'),
   'request-predates-ledger': request(
@@ -210,10 +210,20 @@ export const getTrustHelp = (code: AuthorisationCode | ReasonCode): string =>
     ? AUTHORISATION_CODES[code as AuthorisationCode].help
     : SIGNATURE_REASONS[code as ReasonCode].help;
 
-/** Like `getTrustHelp`, with the request's ID filled into the quoted commands so that they can be pasted. */
-export function getRequestHelp(code: AuthorisationCode | ReasonCode, id: string): string {
+/**
+ * Like `getTrustHelp`, with the request's ID filled into the quoted commands so that they can be pasted.
+ * `formatSigning` replaces the commands that sign in the checkout.
+ */
+export function getRequestHelp(
+  code: AuthorisationCode | ReasonCode,
+  id: string,
+  formatSigning?: (action: 'approve' | 'request sign') => string,
+): string {
   const help = getTrustHelp(code);
   // The ID comes from a file name, which must not be able to add anything to a command.
   if (!/^[a-z0-9][a-z0-9_-]*$/.test(id)) return help;
-  return help.replace(/`[^`]*`/g, (command) => command.replace(/\bID\b/g, id));
+  return help.replace(/`[^`]*`/g, (command) => {
+    const action = (['approve', 'request sign'] as const).find((name) => command.includes(` ${name} ID`));
+    return action && formatSigning ? `\`${formatSigning(action)}\`` : command.replace(/\bID\b/g, id);
+  });
 }

@@ -3,7 +3,7 @@ import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks, limitSize, text } from '../../core/markdown/markdown.ts';
 import type { Section } from './section.ts';
 
-export interface PullRequestReport extends Pick<Section, 'markdown' | 'state' | 'description'> {
+export interface PullRequestReport extends Pick<Section, 'markdown' | 'state' | 'description' | 'outlivesClosing'> {
   readonly isEmpty: boolean;
   /** Whether nothing can change any more once the pull request is merged. */
   readonly isFinal: boolean;
@@ -25,6 +25,7 @@ export function mergeSections(sections: readonly Section[]): Section {
     markdown: joinBlocks(sections.map(({ markdown }) => markdown)),
     description: sections.flatMap((section) => (section.state === state ? section.description : [])).join('; '),
     isProvisional: hasState('pending') || sections.some(({ isProvisional }) => isProvisional),
+    outlivesClosing: sections.some(({ outlivesClosing }) => outlivesClosing),
     unmergedRequests: sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests),
   };
 }
@@ -34,7 +35,7 @@ export function composeReport(
   options: { readonly head: string; readonly maxBytes: number; readonly redact: (text: string) => string },
 ): PullRequestReport {
   const { head, maxBytes, redact } = options;
-  const { state, description, isProvisional } = mergeSections(sections);
+  const { state, description, isProvisional, outlivesClosing = false } = mergeSections(sections);
   // Each section has its own share, so that a long plan cannot push a request out of the comment.
   const share = Math.floor((maxBytes - RESERVED_BYTES) / Math.max(1, sections.length));
   const isEmpty = sections.length === 0;
@@ -42,6 +43,7 @@ export function composeReport(
     state,
     isEmpty,
     isFinal: !isProvisional,
+    outlivesClosing,
     description: isEmpty ? 'Nothing to deploy or approve' : redact(description).replaceAll(/\s+/g, ' '),
     markdown: joinBlocks([
       ...sections.map(({ markdown }) => limitSize(redact(markdown), share)),
@@ -63,6 +65,7 @@ export function describeFault(fault: Fault, redact: (text: string) => string): S
     markdown: `### Incomplete report\n\nThe controller got ${code(fault.code)} and will retry. Its log has the details.`,
     state: 'pending',
     description: `The report is incomplete (${fault.code})`,
+    outlivesClosing: true,
   };
 }
 

@@ -16,7 +16,9 @@ const toKeyPrefix = (forge: Forge, branch: string): string => `${forge.repositor
 export function listOpenPullRequests({ forge, source, state }: Dependencies): readonly FollowedPullRequest[] {
   if (!forge) return [];
   const records = state.source.pullRequests.list(toKeyPrefix(forge, source.spec.ref.replace(/^refs\/heads\//, '')));
-  return records.filter(({ merge }) => merge === null).sort((a, b) => b.number - a.number);
+  return records
+    .filter(({ merge, closedAtMs }) => merge === null && closedAtMs === undefined)
+    .sort((a, b) => b.number - a.number);
 }
 
 export class PullRequestFollower {
@@ -34,8 +36,8 @@ export class PullRequestFollower {
   }
 
   /**
-   * Returns the open pull requests, the merged ones whose outcome is not final, and one last time those that were
-   * closed, which often directly follows a rejection. `tip` is the accepted commit.
+   * Returns the open pull requests, and the merged and closed ones until they are deleted. `tip` is the accepted
+   * commit.
    */
   async list(tip: string, signal: AbortSignal): Promise<readonly FollowedPullRequest[]> {
     const { pullRequests, pullRequestScans } = this.#deps.state.source;
@@ -50,19 +52,21 @@ export class PullRequestFollower {
     }
     await this.#findMerges(scanned, tip, signal);
     const openNumbers = new Set(open.map(({ number }) => number));
-    const closed: FollowedPullRequest[] = [];
+    const nowMs = this.#deps.clock.nowMs();
     for (const record of pullRequests.list(this.#key)) {
-      const { number, merge, branchTip } = record;
-      if (merge) {
-        if (this.#deps.clock.nowMs() - merge.seenAtMs > MAX_FOLLOW_MS) this.delete(number);
+      const { number, merge, closedAtMs, branchTip } = record;
+      const endedAtMs = merge?.seenAtMs ?? closedAtMs;
+      if (endedAtMs !== undefined) {
+        if (nowMs - endedAtMs > MAX_FOLLOW_MS) this.delete(number);
       } else if (!openNumbers.has(number)) {
         const pull = await this.#forge.getPullRequest(number, signal);
         if (pull && pull.state !== 'closed' && this.#isWanted(pull)) this.#store(pull, branchTip);
+        else if (pull?.state === 'closed' && record.hasComment)
+          pullRequests.put(this.#key + number, { ...record, closedAtMs: nowMs });
         else this.delete(number);
-        if (pull?.state === 'closed' && record.hasComment) closed.push(record);
       }
     }
-    return [...pullRequests.list(this.#key), ...closed].sort((a, b) => b.number - a.number);
+    return pullRequests.list(this.#key).toSorted((a, b) => b.number - a.number);
   }
 
   /** Call this before the first comment is written. */
@@ -126,8 +130,9 @@ export class PullRequestFollower {
   #store({ number, headCommit, headRef, mergeCommit, url }: PullRequest, branchTip: string): void {
     const stored = this.#get(number);
     if (stored?.merge) return;
+    const { closedAtMs: _reopened, ...kept } = stored ?? { hasComment: false, closedAtMs: undefined };
     const merge = mergeCommit === null ? null : { commit: mergeCommit, seenAtMs: this.#deps.clock.nowMs() };
-    const record = { ...(stored ?? { hasComment: false }), number, headCommit, headRef, branchTip, merge, url };
+    const record = { ...kept, number, headCommit, headRef, branchTip, merge, url };
     if (JSON.stringify(record) !== JSON.stringify(stored))
       this.#deps.state.source.pullRequests.put(this.#key + number, record);
   }

@@ -72,6 +72,9 @@ export async function describePolicySection(input: SectionInput): Promise<Sectio
     description,
     markdown: joinBlocks([
       `### ${description}`,
+      input.isClosed && state === 'success'
+        ? 'Closing a pull request cancels no signature. Anyone who can merge can still put this version into effect, until another one takes its place.'
+        : null,
       list(changes.map(formatChange)),
       await formatDifferences(deps, head, proposed),
       drift && unsigned ? formatSigning(drift, unsigned) : null,

@@ -2,6 +2,7 @@
 import { code, joinBlocks, list } from '../../core/markdown/markdown.ts';
 import { decideRequestVerdict, formatRequest } from '../../core/markdown/request.ts';
 import { redactJson } from '../../core/redact-json.ts';
+import { describeAftermath } from '../../core/request/aftermath.ts';
 import { listRequestFields } from '../../core/request/fields.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
@@ -12,6 +13,7 @@ import { createSummaryCache } from '../requests/summary-cache.ts';
 import { loadAcceptedTrust } from '../trust/accepted-trust.ts';
 import { readBoundedFile } from '../trust/bounded-file.ts';
 import { previewRequests } from '../trust/preview-requests.ts';
+import { listSignerComments } from '../trust/signer-comments.ts';
 import type { TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { mergeSections } from './compose-report.ts';
 import type { Section, SectionInput, SectionProvider } from './section.ts';
@@ -47,7 +49,7 @@ export function createRequestSection(): SectionProvider {
 }
 
 async function describeFile(
-  { ctx, source, head, mergeCommit }: SectionInput,
+  { ctx, source, head, mergeCommit, isClosed = false }: SectionInput,
   trust: TrustSnapshot,
   path: string,
   summarise: (id: string, evaluation: RequestEvaluation | null) => Promise<RequestSummary>,
@@ -70,26 +72,34 @@ async function describeFile(
   const hasOwnRecord = stored?.subject === subject;
   const isUsed = stored !== null && (isTerminal(stored.state) || trust.ledger.spent().ids.has(id));
   // The outcome of an earlier request with this ID must not pass for the outcome of this one.
-  if (isUsed && !(isMerged && hasOwnRecord))
+  // One that ran from a standby repository reaches the branch only afterwards, for the record.
+  const isRecord = hasOwnRecord && stored.state === 'succeeded';
+  if (isUsed && !isRecord && !(isMerged && hasOwnRecord))
     return refuse(`Request ${code(id)}`, 'this ID was already used, so create a new request');
   if (mergeCommit !== null && !isOnBranch && !isUsed && (onBranch || !hasOwnRecord))
     return refuse(`Request ${code(id)}`, 'a later commit changed or removed the file, so this version does not run');
 
-  const evaluation = isMerged
-    ? isOnBranch
-      ? onBranch.evaluation
-      : null
-    : ((await previewRequests(deps, trust, head, [path])).requests[0]?.evaluation ?? null);
+  const signed = isMerged
+    ? { ...trust, requests: isOnBranch ? [onBranch] : [] }
+    : { ...trust, ...(await previewRequests(deps, trust, head, [path])) };
+  const evaluation = signed.requests[0]?.evaluation ?? null;
   const summary = await summarise(id, evaluation);
-  const fields = listRequestFields(readRequest(path, bytes).file?.request);
+  const request = readRequest(path, bytes).file?.request;
+  const fields = listRequestFields(request);
+  const notes = {
+    aftermath: request ? describeAftermath(request) : [],
+    said: await listSignerComments(signed, id),
+    ignored: evaluation?.ignored ?? [],
+  };
   const { state, headline } = decideRequestVerdict(summary, isMerged);
   // Escaping can split a secret, so the values are redacted before they are formatted.
   const view = redactJson({ summary, fields }, redact);
   return {
-    markdown: formatRequest({ ...view, isMerged, nowMs: clock.nowMs() }),
+    markdown: formatRequest({ ...view, ...redactJson(notes, redact), isMerged, isClosed, nowMs: clock.nowMs() }),
     state,
     description: `${headline}: ${id}`,
     isProvisional: !summary.isFinished && summary.state !== 'gone',
+    outlivesClosing: summary.requester !== null && !summary.isFinished && summary.state !== 'gone',
     unmergedRequests: isMerged ? [] : [view],
   };
 }

@@ -22,6 +22,8 @@ export interface SectionInput {
    * `snapshot` is that commit or a later one.
    */
   readonly mergeCommit: string | null;
+  /** True if the pull request was closed without a merge. */
+  readonly isClosed?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -34,6 +36,8 @@ export interface Section {
   readonly description: string;
   /** Keeps following a merged pull request although `state` is not pending, because the outcome can still change. */
   readonly isProvisional?: boolean;
+  /** Keeps following a closed pull request, because closing it has not settled what the section describes. */
+  readonly outlivesClosing?: boolean;
   /** The requests that are not on the tracked branch yet. They are stored for the dashboard. */
   readonly unmergedRequests?: readonly UnmergedRequest[];
 }

@@ -16,6 +16,8 @@ export interface FollowedPullRequest {
   readonly branchTip: string;
   /** Null until the pull request is merged. */
   readonly merge: { readonly commit: string; readonly seenAtMs: number } | null;
+  /** When it was first seen closed without a merge. Absent while it is open. */
+  readonly closedAtMs?: number;
   /** A comment that exists must be updated even when no section is left. */
   readonly hasComment: boolean;
   /** The web page, as the forge reports it. Older records lack this field. */

@@ -87,6 +87,54 @@ it('accepts that GitLab cannot change the link of a pending status', async () =>
   expect(await gitlab.listStatuses(commit)).toMatchObject([{ state: 'pending', url: 'https://example.test/1' }]);
 });
 
+describe('a GitLab status', () => {
+  const open = async (branch: string) => {
+    const sha = await gitlab.pushBranch(branch);
+    const pullRequest = await gitlab.openPullRequest(branch);
+    const forge = await gitlab.open('bot');
+    const set = (state: 'failure' | 'success' = 'failure') =>
+      forge.setCommitStatus(sha, { context: 'windlass', state, description: state, pullRequest });
+    return {
+      sha,
+      set,
+      head: `refs/merge-requests/${pullRequest}/head`,
+      merge: `refs/merge-requests/${pullRequest}/merge`,
+    };
+  };
+
+  it('goes once into each head pipeline, and not into a newer one of the branch', async () => {
+    const { sha, set, head } = await open('pipelines');
+    for (const _ of [1, 2]) {
+      const ids = [gitlab.startPipeline({ sha, ref: head }), gitlab.startPipeline({ sha, ref: 'pipelines' })];
+      await set();
+      await set();
+      expect(ids.map((id) => gitlab.listInPipeline(id))).toEqual([['windlass: failed'], []]);
+    }
+  });
+
+  it('takes another name beside a CI job that has its own', async () => {
+    const { sha, set, head } = await open('same-name');
+    const id = gitlab.startPipeline({ sha, ref: head, jobs: ['windlass'] });
+    for (const state of ['failure', 'failure', 'success'] as const) await set(state);
+    expect(gitlab.listInPipeline(id)).toEqual(['windlass (controller): failed', 'windlass (controller): success']);
+  });
+
+  it("goes into a merged results pipeline, but not into an earlier push's or a fork's", async () => {
+    const { sha, set, head, merge } = await open('merged-results');
+    const [base, earlier] = ['a'.repeat(40), 'b'.repeat(40)];
+    for (const [pipeline, expected] of [
+      [{ sha: earlier, ref: head }, []],
+      [{ sha: 'c'.repeat(40), ref: merge, parents: [base, earlier] }, []],
+      [{ sha, ref: head, project_id: 1 }, []],
+      [{ sha: 'd'.repeat(40), ref: merge, parents: [base, sha] }, ['windlass: failed']],
+    ] as const) {
+      const id = gitlab.startPipeline(pipeline);
+      await set();
+      expect(gitlab.listInPipeline(id)).toEqual(expected);
+    }
+  });
+});
+
 it('connects to no forge for a local remote, and rejects invalid variables', async () => {
   expect(await connectForge('/srv/fleet.git', { env: {}, readCredential: async () => null })).toBeNull();
   for (const env of [{ WINDLASS_FORGE: 'bitbucket' }, { WINDLASS_FORGE_URL: 'no-scheme' }])

@@ -4,15 +4,44 @@ import type { Reply, Request } from './loopback-server.ts';
 
 const NOT_FOUND = fail(404, '404 Not found');
 const PROJECT_ID = 77;
+/** The pipeline that GitLab creates for a status whose commit has none. */
+const EXTERNAL_PIPELINE_ID = 1;
 
 const toUser = (username: string) => ({ username, id: USER_IDS[username] });
 const toNote = ({ id, author, body }: StoredComment) => ({ id, author: toUser(author), body, system: false });
 const toState = ({ state }: StoredPullRequest): string => (state === 'open' ? 'opened' : state);
 
+interface Pipeline {
+  readonly id: number;
+  readonly sha: string;
+  readonly ref: string;
+  readonly project_id: number;
+  /** The names of its CI jobs. */
+  readonly jobs: readonly string[];
+  /** The parents of its commit. */
+  readonly parents: readonly string[];
+}
+
 export class GitLabDouble extends ForgeDouble {
   readonly kind = 'gitlab';
   readonly repository = 'acme/ops/fleet';
   readonly subPath = '/gitlab';
+
+  /** Oldest first. */
+  readonly pipelines: Pipeline[] = [];
+  readonly #pipelineOfStatus = new Map<number, number | undefined>();
+
+  /** Makes a pipeline the head pipeline of a merge request if its ref is one of that merge request's. */
+  startPipeline(fields: Pick<Pipeline, 'sha' | 'ref'> & Partial<Pipeline>): number {
+    this.pipelines.push({ id: this.nextId(), project_id: PROJECT_ID, jobs: [], parents: [], ...fields });
+    return this.pipelines.at(-1)!.id;
+  }
+
+  listInPipeline(id: number): string[] {
+    return this.statuses.flatMap((status) =>
+      this.#pipelineOfStatus.get(status.id) === id ? `${status.context}: ${status.state}` : [],
+    );
+  }
 
   protected route(request: Request, user: string | null, token: string): Reply {
     const { pathname } = request.url;
@@ -43,8 +72,12 @@ export class GitLabDouble extends ForgeDouble {
           .filter(({ base }) => base === (query.get('target_branch') ?? base));
         return this.paginate(request, sort(found).map(this.#toMergeRequest), 20);
       }
-      case 'GET /merge_requests/:id':
-        return pull ? { json: this.#toMergeRequest(pull) } : NOT_FOUND;
+      case 'GET /merge_requests/:id': {
+        const head = this.pipelines.findLast(({ ref }) => ref.startsWith(`refs/merge-requests/${id}/`)) ?? null;
+        return pull ? { json: { ...this.#toMergeRequest(pull), head_pipeline: head } } : NOT_FOUND;
+      }
+      case 'GET /repository/commits/:id':
+        return { json: { id, parent_ids: this.pipelines.find(({ sha }) => sha === id)?.parents ?? [] } };
       case 'POST /merge_requests': {
         const { source_branch: branch = '', target_branch: base = '', title = '' } = request.body;
         if (!this.branches.has(branch)) return fail(400, { source_branch: ['does not exist'] });
@@ -75,6 +108,7 @@ export class GitLabDouble extends ForgeDouble {
           .filter(({ commit, context }) => commit === id && context === (query.get('name') ?? context))
           .map(({ id, context, state, description, url }) => ({
             id,
+            pipeline_id: this.#pipelineOfStatus.get(id) ?? EXTERNAL_PIPELINE_ID,
             name: context,
             status: state,
             description,
@@ -95,13 +129,25 @@ export class GitLabDouble extends ForgeDouble {
     if (!['pending', 'running', 'success', 'failed', 'canceled', 'skipped'].includes(state))
       return { status: 400, json: { error: 'state does not have a valid value' } };
     if (description.length > 255) return fail(400, { description: ['is too long (maximum is 255 characters)'] });
-    const ofCommit = this.statuses.filter((status) => status.commit === commit);
-    if (ofCommit.length === 0 && ![...this.branches.values()].includes(commit))
+    const pipeline = this.pipelines.findLast(
+      ({ id, sha, ref, project_id }) =>
+        sha === commit &&
+        project_id === PROJECT_ID &&
+        id === Number(body['pipeline_id'] ?? id) &&
+        ref === (body['ref'] ?? ref),
+    );
+    if (!pipeline && body['pipeline_id']) return fail(404, '404 Pipeline for pipeline_id, sha and ref Not Found');
+    if (pipeline?.jobs.includes(context)) return fail(400, { name: ['has already been taken'] });
+    const ofCommit = this.statuses.filter(
+      (status) => status.commit === commit && this.#pipelineOfStatus.get(status.id) === pipeline?.id,
+    );
+    if (!pipeline && ofCommit.length === 0 && ![...this.branches.values()].includes(commit))
       return fail(404, '404 References for commit Not Found');
     const pending = ofCommit.find((status) => status.context === context && status.state === 'pending');
     if (pending && state === 'pending') return fail(400, 'Cannot transition status via :enqueue from :pending');
     if (pending) Object.assign(pending, { state, description, url });
     else this.statuses.push({ id: this.nextId(), commit, context, state, description, url });
+    if (!pending) this.#pipelineOfStatus.set(this.statuses.at(-1)!.id, pipeline?.id);
     return { status: 201, json: { status: state, name: context, description } };
   }
 

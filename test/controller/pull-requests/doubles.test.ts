@@ -66,6 +66,12 @@ it.each([
   await reporter.run();
   expect(await read()).toEqual([[expect.stringContaining('open changed success')], 'success']);
 
+  if (double instanceof GitLabDouble) {
+    const pipeline = double.startPipeline({ sha: head, ref: headRef });
+    await reporter.run();
+    expect(double.listInPipeline(pipeline)).toEqual(['windlass: success']);
+  }
+
   await double.merge(1, 'squash');
   pull.merge = { style: 'squash', commit: source.push({ changed: '' }, [base]) };
   revision.snapshot = await ctx.reader.read(pull.merge.commit);

@@ -2,6 +2,7 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { listOpenPullRequests } from '../../../src/operations/pull-requests/follow.ts';
 import type { Section, SectionInput } from '../../../src/operations/pull-requests/section.ts';
 import type { PullRequestMirror } from '../../../src/ports/pull-request-mirror.ts';
 import { MemoryForge } from '../../sim/memory-forge.ts';
@@ -163,6 +164,29 @@ it('updates a closed pull request one last time', async () => {
   await wait();
   expect(section).toHaveBeenCalledOnce();
   expect(forge.commentsOn(1)).toEqual([expect.stringContaining('rejected')]);
+  expect(sim.deps.state.source.pullRequests.list()).toEqual([]);
+});
+
+it('follows a closed pull request while its request is live, also across a restart and a reopening', async () => {
+  const { sim, forge, branch, restart, wait } = await start();
+  let isLive = true;
+  section.mockImplementation(async ({ isClosed }) => ({
+    markdown: `${isClosed ? 'closed' : 'open'} and ${isLive ? 'live' : 'withdrawn'}`,
+    state: 'success',
+    description: '',
+    outlivesClosing: isLive,
+  }));
+  forge.open({ headCommit: branch({ a: '' }) });
+  for (const state of ['open', 'closed', 'open', 'closed'] as const) {
+    forge.update(1, { state });
+    await wait();
+    expect(forge.commentsOn(1)).toEqual([expect.stringContaining(`${state} and live`)]);
+    expect(listOpenPullRequests({ ...sim.deps, forge })).toHaveLength(state === 'open' ? 1 : 0);
+  }
+  await restart(() => {
+    isLive = false;
+  });
+  expect(forge.commentsOn(1)).toEqual([expect.stringContaining('closed and withdrawn')]);
   expect(sim.deps.state.source.pullRequests.list()).toEqual([]);
 });
 

@@ -1,7 +1,9 @@
 // Pins the comment on a request, and that it stays the same while time passes and live data grows.
 import { expect, it } from 'vitest';
 import { formatRequest } from '../../../src/core/markdown/request.ts';
+import { describeAftermath } from '../../../src/core/request/aftermath.ts';
 import type { RequestSummary } from '../../../src/core/request/summary.ts';
+import type { Request } from '../../../src/core/spec/kinds/request.ts';
 
 const MADE_AT_MS = Date.UTC(2026, 11, 1, 3);
 const HOUR_MS = 3600_000;
@@ -51,6 +53,23 @@ it('shows the archive, the loss and the signers', () => {
 
     To stop the request, run \`windlass reject undo --push\`."
   `);
+});
+
+it.each([
+  [{ kind: 'Restore', stack: 'shop' }, ['windlass resume shop']],
+  [{ kind: 'Restore', stack: 'shop', target: 'copy', node: 'attic' }, ['windlass resume copy@attic']],
+  [{ kind: 'Recover', stacks: ['db', 'shop'], rename: { db: 'pg' } }, ['windlass resume pg', 'windlass resume shop']],
+  [{ kind: 'Clone', stack: 'shop', target: 'copy' }, ['windlass resume copy']],
+  [{ kind: 'Move', stack: 'shop', node: 'attic' }, ['node: attic']],
+  [{ kind: 'Move', stack: 'shop', node: 'attic', vars: { A: 1 } }, ['node: attic', 'windlass resume shop@attic']],
+  [{ kind: 'Purge', stack: 'shop' }, []],
+])('says what is left to do after %j', (request, steps) => {
+  expect(
+    describeAftermath(request as Request)
+      .join(' ')
+      .split('`')
+      .filter((_, index) => index % 2),
+  ).toEqual(steps);
 });
 
 it('does not change with every hour or every byte', () => {

@@ -1,15 +1,18 @@
 // Tests the request and policy sections on real repositories with real signatures.
-import { writeFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { hash } from 'node:crypto';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { openClone } from '../../../src/adapters/git/clone/clone.ts';
+import { run } from '../../../src/adapters/process/run.ts';
 import { openDependencies } from '../../../src/bootstrap/dependencies.ts';
 import { loadSettings } from '../../../src/bootstrap/settings/load.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { describePolicySection } from '../../../src/operations/pull-requests/policy-section.ts';
 import { readChanges } from '../../../src/operations/pull-requests/read-changes.ts';
 import { createRequestSection } from '../../../src/operations/pull-requests/request-section.ts';
-import type { SectionProvider } from '../../../src/operations/pull-requests/section.ts';
+import type { Section, SectionProvider } from '../../../src/operations/pull-requests/section.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
-import { SigningFixture } from '../../cli/signing-fixture.ts';
+import { type SignerName, SigningFixture } from '../../cli/signing-fixture.ts';
 import { openSimContainerEngine } from '../../sim/docker/container-engine.ts';
 import { SimWorld } from '../../sim/docker/world.ts';
 import { SimulatedClock } from '../../sim/simulated-clock.ts';
@@ -18,6 +21,8 @@ const { signal } = new AbortController();
 const ID = 'purge-shop';
 const REQUEST = `requests/${ID}.yaml`;
 const POLICY = 'trust/policy/v0002.yaml';
+
+const listCommands = (section: Section | null): string[] => section?.markdown.match(/(?<=^|`)windlass [^`\n]+/gm) ?? [];
 
 let template: SigningFixture;
 beforeAll(async () => {
@@ -51,7 +56,7 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
   return {
     people,
     deps: ctx.deps,
-    async describe(mergeCommit: string | null = null) {
+    async describe(mergeCommit: string | null = null, { isClosed = false } = {}) {
       const snapshot = await accept();
       const head = people.git('rev-parse', 'change');
       const headRef = 'refs/heads/change';
@@ -59,7 +64,33 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
       const merge = mergeCommit === null ? null : { commit: mergeCommit, seenAtMs: 0 };
       const pull = { number: 1, headCommit: head, headRef, branchTip, merge, hasComment: false };
       const changes = await readChanges(mirror, pull, signal);
-      return provide({ ctx, source: mirror.source, snapshot, head, mergeCommit, signal, ...changes });
+      return provide({ ctx, source: mirror.source, snapshot, head, mergeCommit, isClosed, signal, ...changes });
+    },
+    /** Runs the comment's one command of this kind as printed, in a new clone that has only the deployed branch. */
+    async runPrinted(name: SignerName, section: Section | null, verb: string): Promise<void> {
+      const commands = new Set(listCommands(section).filter((command) => command.startsWith(`windlass ${verb} `)));
+      expect(commands.size, section?.markdown).toBe(1);
+      const folder = mkdtempSync(people.file('clone-'));
+      const settings = [
+        'user.name=T',
+        'user.email=t@example.org',
+        'gpg.format=ssh',
+        `user.signingkey=${people.file(`${name}.pub`)}`,
+      ];
+      const options = [
+        '--single-branch',
+        '--no-tags',
+        '--branch=main',
+        ...settings.flatMap((setting) => ['-c', setting]),
+      ];
+      people.sh('git', 'clone', '-q', ...options, people.fleet, folder);
+      const clone = () => openClone({ folder, run, env: people.env });
+      const { code, err } = await people.windlass([...commands][0]!.split(' ').slice(1), {
+        clone,
+        tty: true,
+        answer: 'yes',
+      });
+      expect(code, err).toBe(0);
     },
     squash(): string {
       people.git('switch', '-q', 'main');
@@ -103,8 +134,66 @@ it('follows a request from its signatures through a squash to its removal', asyn
 it('fails a rejected request before the merge', async () => {
   const { people, describe } = await setUp(createRequestSection());
   await request(people);
-  await people.runAs('bert', 'reject', ID, '--tag');
-  expect(await describe()).toMatchObject({ state: 'failure', isProvisional: false });
+  await people.runAs('bert', 'reject', ID, '--tag', '--reason', 'keep it until Tuesday, @anna');
+  const section = await describe(null, { isClosed: true });
+  expect(section).toMatchObject({ state: 'failure', isProvisional: false, outlivesClosing: false });
+  expect(section?.markdown).toContain('`bert` rejected: keep it until Tuesday, `@anna`');
+  expect(listCommands(section)).toEqual([]);
+});
+
+it('says why signatures do not count, and its commands repair, approve and reject an edited request', async () => {
+  const { people, describe, runPrinted } = await setUp(createRequestSection());
+  await request(people);
+  people.commitFile(REQUEST, people.read(REQUEST).replace('closed', 'closed for good'));
+  await runPrinted('anna', await describe(), 'request sign');
+  for (const name of ['anna', 'mallory'] as const) await people.runAs(name, 'approve', ID, '--tag');
+  const signed = await describe();
+  for (const part of ['`anna` (`requester-may-not-approve`)', '(`unknown-key`)'])
+    expect(signed?.markdown).toContain(part);
+  await runPrinted('bert', signed, 'approve');
+  await runPrinted('cleo', signed, 'approve');
+  const approved = await describe();
+  expect(approved?.state).toBe('success');
+  await runPrinted('cleo', approved, 'reject');
+  expect(await describe()).toMatchObject({ state: 'failure', description: `Rejected: ${ID}` });
+}, 120_000);
+
+it.each([
+  ['anna', 'withdraw'],
+  ['bert', 'reject'],
+] as const)(
+  'gives %s the command to %s the live request of a closed pull request',
+  async (name, verb) => {
+    const { people, describe, runPrinted } = await setUp(createRequestSection());
+    await request(people);
+    const closed = await describe(null, { isClosed: true });
+    expect(closed).toMatchObject({ outlivesClosing: true, markdown: expect.stringContaining('still live') });
+    expect(listCommands(closed)).toHaveLength(2);
+    const head = people.git('rev-parse', 'change');
+    people.git('switch', '-q', 'main');
+    people.git('branch', '-qD', 'change');
+    await runPrinted(name, closed, verb);
+    people.git('branch', 'change', head);
+    expect(await describe(null, { isClosed: true })).toMatchObject({ state: 'failure', outlivesClosing: false });
+  },
+  120_000,
+);
+
+it('passes the pull request that only records a request which has run', async () => {
+  const { people, deps, describe } = await setUp(createRequestSection());
+  await request(people);
+  const subject = hash('sha256', people.read(REQUEST));
+  vi.spyOn(deps.trust!.ledger!, 'snapshot').mockReturnValue({
+    id: ID,
+    subject,
+    reason: '',
+    detail: '',
+    sinceMs: 0,
+    history: [],
+    chart: 1,
+    state: 'succeeded',
+  });
+  expect(await describe()).toMatchObject({ state: 'success', markdown: expect.stringContaining('already run') });
 });
 
 it('does not show the outcome of an earlier request with the same ID', async () => {
@@ -126,7 +215,7 @@ it.each([
 });
 
 it('shows who must sign a policy version, and stores it only after the merge', async () => {
-  const { people, deps, describe, squash } = await setUp(describePolicySection);
+  const { people, deps, describe, runPrinted, squash } = await setUp(describePolicySection);
   await people.windlass(['trust', 'policy', 'new']);
   writeFileSync(people.pathInClone(POLICY), people.read(POLICY).replace('# minDelay', 'minDelay'));
   await people.runAs('anna', 'trust', 'policy', 'sign');
@@ -134,7 +223,7 @@ it('shows who must sign a policy version, and stores it only after the merge', a
   expect(first?.state).toBe('pending');
   for (const part of ['1 of bert, cleo', 'runs 1h after', 'policy sign 2']) expect(first?.markdown).toContain(part);
 
-  await people.runAs('bert', 'trust', 'policy', 'sign', '--tag');
+  await runPrinted('bert', first, 'trust policy sign');
   expect((await describe())?.state).toBe('success');
   expect(deps.trust?.ledger?.effectivePolicy()?.version).toBe(1);
   expect(await describe(squash())).toMatchObject({ state: 'success', description: expect.stringMatching(/in effect/) });

@@ -1,0 +1,40 @@
+// Says what a request leaves for people to do once it has run. Signers read this before they sign, and in the outcome.
+import { getRequestTarget, listRequestTargets, type Request } from '../spec/kinds/request.ts';
+
+const describeHold = (stack: string): string =>
+  `${stack} is then held at the restored state until a commit changes it, or \`windlass resume ${stack}\` is run on the controller's host.`;
+
+/** Returns sentences, with commands and settings in backticks. */
+export function describeAftermath(request: Request): readonly string[] {
+  switch (request.kind) {
+    case 'Purge':
+      return [];
+    case 'Restore':
+    case 'Recover':
+      return listRequestTargets(request).map((stack) =>
+        request.then === 'follow-git'
+          ? `${stack} then follows git again, and is deployed if git differs.`
+          : describeHold(stack),
+      );
+    case 'Clone':
+      return [
+        `${getRequestTarget(request)} then runs next to ${request.stack}. It is held until git declares it and \`windlass resume ${getRequestTarget(request)}\` is run on the controller's host.`,
+      ];
+    case 'Move': {
+      const { stack, target, node } = request;
+      const differsFromGit = [
+        target,
+        request.archive,
+        request.vars,
+        request.ports,
+        request.integrate,
+        request.skipIntegration,
+      ].some(Boolean);
+      const settings = [target && `\`name: ${target}\``, node && `\`node: ${node}\``].filter(Boolean).join(' and ');
+      return [
+        `The old copy of ${stack} is then held. Set ${settings} in its stack.yaml, or the new copy gets no changes from git.`,
+        ...(differsFromGit ? [describeHold(getRequestTarget(request))] : []),
+      ];
+    }
+  }
+}
