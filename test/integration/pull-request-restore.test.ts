@@ -194,8 +194,11 @@ describe.each(MERGE_STYLES)('merged with %s', (style) => {
     for (const fact of ['Succeeded', ...SIGNERS]) expect(outcome).toContain(fact);
     expect([readOrders(), countRestores()]).toEqual(['original', restores + 1]);
   });
+});
 
-  it('a rejection stops a restore that has all its approvals', async () => {
+// A rejection is a tag, so one style that replaces the signed commit stands for all.
+describe('merged although it was rejected', () => {
+  it('a restore that has all its approvals does not run', async () => {
     showLogOnFailure();
     writeOrders('newer');
     const restores = countRestores();
@@ -206,12 +209,12 @@ describe.each(MERGE_STYLES)('merged with %s', (style) => {
     expect(await waitForReport(pull, 'failure', /Rejected/)).toContain('cleo');
 
     await requireStatus(false);
-    await merge(pull, style);
+    await merge(pull, 'squash');
     await until(
       () => log,
       (text) => text.includes(`request ${id} rejected`),
     );
-    // This also shows that the restore before it did not run again.
+    // This also shows that the restores before it did not run again.
     expect([readOrders(), countRestores()]).toEqual(['newer', restores]);
   });
 });
