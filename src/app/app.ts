@@ -64,6 +64,7 @@ import { isControllerReady, watchTimings } from './system/running-controller.ts'
 import { testReceivers } from './system/test-receivers.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
+import { createStandby } from './trust/standby.ts';
 import { getTrustStatus } from './trust/status.ts';
 import { refreshSecrets } from './vault/refresh.ts';
 import { getSecretMetadata, listSecrets, removeSecret, revealSecret, setSecret } from './vault/secrets.ts';
@@ -170,6 +171,7 @@ export class App {
       status: expose(ctx, getTrustStatus),
       checkTip: expose(ctx, findDeniedTip),
       accept: expose(ctx, acceptTip),
+      createStandby: expose(ctx, createStandby),
     };
     this.vault = {
       list: expose(ctx, listSecrets),

@@ -8,7 +8,7 @@ import { formatDetailRow } from './views/approval.ts';
 
 export const publishFlags: Readonly<Record<string, Flag>> = {
   push: { type: 'boolean', help: 'publish the signature by pushing it' },
-  remote: { type: 'string', value: 'NAME', help: 'the git remote to publish to; default: origin, or the only one' },
+  remote: { type: 'string', value: 'NAME|URL', help: 'the git remote to publish to; default: origin, or the only one' },
 };
 
 export interface Publication {

@@ -29,6 +29,7 @@ import * as hooks from './commands/hooks/show.ts';
 import * as approval from './commands/requests/approve.ts';
 import { command as requests } from './commands/requests/list.ts';
 import * as request from './commands/requests/request.ts';
+import { command as standby } from './commands/requests/standby.ts';
 import { command as acknowledge } from './commands/stack/acknowledge.ts';
 import * as stack from './commands/stack/lifecycle.ts';
 import { command as resume } from './commands/stack/resume.ts';
@@ -119,6 +120,7 @@ export const COMMANDS: readonly Command[] = [
   trustStatus,
   verify,
   requests,
+  standby,
   check,
   set,
   vault.get,

@@ -27,6 +27,8 @@ export interface PushResult {
 
 export interface CloneRemote {
   readonly name: string;
+  /** False if the remote was given by its URL, so that no branch of the clone follows it. */
+  readonly isConfigured: boolean;
   /** The configured URL, which may contain a password. */
   readonly url: string;
   /**

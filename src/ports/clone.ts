@@ -125,6 +125,8 @@ export interface Clone {
   setRef(ref: string, oid: string | null): Promise<void>;
   /** Returns the blob ID of the path in each commit, or null where it is not a file. */
   findBlobs(commits: readonly string[], path: string): Promise<readonly (string | null)[]>;
+  /** Moves HEAD's commit to a new branch and checks that out. The old branch goes back to the commit's parent. */
+  moveToBranch(name: string): Promise<void>;
   /** Fast-forwards the checked-out branch. Returns false if git refuses, for example to protect local changes. */
   fastForward(commit: string): Promise<boolean>;
   /**
@@ -132,6 +134,6 @@ export interface Clone {
    * Its `commit` only writes the object, and changes no ref or file.
    */
   at(commit: string, others?: readonly string[]): Promise<Clone>;
-  /** Opens the named remote, by default `origin` or the only one. Returns null if the clone has no remote. */
+  /** Opens a remote by its name or URL, by default `origin` or the only one. Returns null if the clone has no remote. */
   remote(name?: string): Promise<CloneRemote | null>;
 }

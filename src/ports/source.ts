@@ -70,5 +70,7 @@ export interface Source {
   variant?(commit: string): Variant | null;
   /** Paths with uncommitted changes, if the source is a local checkout. */
   listUncommitted?(): Promise<readonly string[]>;
+  /** Creates a bare repository with the tracked branch at `commit` and the statement tags, without network access. */
+  exportTo?(folder: string, commit: string): Promise<void>;
   close(): Promise<void>;
 }

@@ -8,8 +8,11 @@ export interface SignedStatus {
 export interface StatusWriter {
   /** The fingerprint of the controller's signing key. */
   fingerprint(): string;
-  /** Signs the document and replaces the ref with a commit that has no parent. Throws GIT_*. */
-  publish(ref: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>;
+  /**
+   * Signs the document and replaces the ref with a commit that has no parent, in the source's repository or else in the
+   * local one at `folder`. Throws GIT_*.
+   */
+  publish(ref: string, bytes: Uint8Array, signal: AbortSignal, folder?: string): Promise<void>;
   /** Checks the write credential without changing the repository. Throws GIT_*. */
   probe(ref: string, signal: AbortSignal): Promise<void>;
 }
@@ -23,7 +26,8 @@ export type FetchedStatus =
 
 /** A clone's access to the status ref, and what it remembers about the documents that it has verified. */
 export interface StatusReader {
-  fetch(ref: string): Promise<FetchedStatus>;
+  /** `remote` is a name or a URL. The default is `origin`, or else the first remote. */
+  fetch(ref: string, remote?: string): Promise<FetchedStatus>;
   /** Returns the fingerprint of the key that signed the document, or null if the signature is invalid. */
   identifySigner(status: SignedStatus): string | null;
   /** The fingerprints that the operator or an earlier reading pinned. */

@@ -48,6 +48,7 @@ const KEYS = {
   source: {
     lastSpec: 'source',
     acceptedCommits: 'accepted/',
+    leftCommits: 'left-source/',
     rewrittenTips: 'rewritten-tip/',
     verifiedCommits: 'signer/',
     statementIndexes: 'trust-words/',

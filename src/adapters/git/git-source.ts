@@ -6,6 +6,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../ports/source.ts';
 import { ProcessError, type Programs, run, spawnStream } from '../process/run.ts';
 import { listUncommitted, snapshotWorktree } from './clone/worktree.ts';
+import { exportMirror } from './export-mirror.ts';
 import { ClientFetcher } from './fetch/client-fetch.ts';
 import { CoalescedCall } from './fetch/coalesced-call.ts';
 import { fetchInProcess, type InProcessFetchInput, listRefsInProcess } from './fetch/in-process-fetch.ts';
@@ -207,6 +208,15 @@ class GitSource implements Source {
     if (!PIN_NAME.test(name)) throw new Error(`invalid pin name ${JSON.stringify(name)}`);
     await this.commit(commit);
     await writeRef(this.#mirror.dir, `${PIN_REFS}/${name}`, commit);
+  }
+
+  async exportTo(folder: string, commit: string): Promise<void> {
+    if (!this.#ref.startsWith('refs/heads/'))
+      throw new Fault('USAGE', `the source tracks ${this.#ref}, which is not a branch`);
+    await this.commit(commit);
+    const branch = this.#ref.slice('refs/heads/'.length);
+    const { run } = this.#programs;
+    await exportMirror({ mirrorDir: this.#mirror.dir, folder, commit, branch, run, deadlineMs: this.#limits.fetchMs });
   }
 
   async close(): Promise<void> {

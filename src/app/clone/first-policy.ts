@@ -1,16 +1,17 @@
 // Commits a fleet's first trust policy and its anchor.
 
-import { ANCHOR_PATH, type AnchorHint, formatAnchorHint } from '../../core/trust/anchor-hint.ts';
-import { policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
+import { ANCHOR_PATH, type AnchorHint, formatAnchorHint, readAnchorHint } from '../../core/trust/anchor-hint.ts';
+import { hashFileBytes, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import {
   countPeoplePerRequest,
   generateStarterPolicy,
   type StarterAdmin,
 } from '../../core/trust/policy/starter-policy.ts';
+import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { RemoteRef } from '../../ports/clone-remote.ts';
 import type { Detailed } from '../call.ts';
-import type { CloneService } from './clone-service.ts';
+import type { Clone, CloneService } from './clone-service.ts';
 import { chooseDefaultRef, chooseGenesis, type Genesis } from './genesis.ts';
 import { findRemoteBranch } from './proposed-policy.ts';
 
@@ -36,6 +37,7 @@ export interface FirstPolicyResult {
   readonly trust: { readonly deploy: 'none'; readonly anchor: AnchorHint };
 }
 
+/** If an earlier run committed the same policy and could not publish it, returns that one. */
 export async function commitFirstPolicy(
   service: CloneService,
   input: FirstPolicyInput,
@@ -52,10 +54,26 @@ export async function commitFirstPolicy(
   const path = policyPath(1);
   const policyFiles = head.commit === null ? [] : await clone.files(head.commit, 'trust/policy');
   const [first] = policyFiles.map((file) => file.path);
-  if (first !== undefined)
-    throw new UsageError(
-      `the fleet already has a policy: ${first}\n  help     change it with: windlass trust policy new`,
-    );
+  const newBranch = forPullRequest && head.branch === ref ? `trust/init-${service.generateSuffix()}` : undefined;
+  const describe = (commit: string, signed: boolean, anchor: AnchorHint): FirstPolicyResult => ({
+    commit,
+    signed,
+    files: [path, ANCHOR_PATH],
+    peoplePerRequest: countPeoplePerRequest(admins.length, threshold),
+    trust: { deploy: 'none', anchor },
+  });
+  if (first !== undefined) {
+    const earlier = input.remoteRefs && (await findUnpublishedPolicy(clone, { ...input, ref }, fetchedTip));
+    if (!earlier)
+      throw new UsageError(
+        `the fleet already has a policy: ${first}\n  help     change it with: windlass trust policy new`,
+      );
+    // Left on the deployed branch, the commit would conflict with its own squash at the next pull.
+    if (newBranch !== undefined) await clone.moveToBranch(newBranch);
+    const { commit, isSigned, hint } = earlier;
+    const genesis = { commit: hint.genesis, isOnBranch: fetchedTip !== undefined };
+    return { result: describe(commit, isSigned, hint), details: genesis };
+  }
   const uncommitted = await clone.listDirtyPaths(['trust']);
   if (uncommitted.length > 0)
     throw new UsageError(`${uncommitted.join(', ')} differs from HEAD\n  help     commit or remove it first`);
@@ -77,17 +95,37 @@ export async function commitFirstPolicy(
       { path: ANCHOR_PATH, bytes: Buffer.from(formatAnchorHint(hint)) },
     ],
     sign,
-    ...(forPullRequest && head.branch === ref ? { branch: `trust/init-${service.generateSuffix()}` } : {}),
+    ...(newBranch === undefined ? {} : { branch: newBranch }),
   });
+  return { result: describe(commit, sign, hint), details: genesis };
+}
 
-  return {
-    result: {
-      commit,
-      signed: sign,
-      files: [path, ANCHOR_PATH],
-      peoplePerRequest: countPeoplePerRequest(admins.length, threshold),
-      trust: { deploy: 'none', anchor: hint },
-    },
-    details: genesis,
-  };
+/** Finds the policy that HEAD's own commit adds and the deployed branch lacks. Throws if it is not the one asked for. */
+async function findUnpublishedPolicy(
+  clone: Clone,
+  { admins, threshold, environment, ref }: FirstPolicyInput,
+  fetchedTip: string | undefined,
+): Promise<{ readonly commit: string; readonly isSigned: boolean; readonly hint: AnchorHint } | null> {
+  const { commit } = await clone.head();
+  const parent = commit && (await clone.firstParent(commit));
+  if (!commit || !parent) return null;
+  const path = policyPath(1);
+  const [own, before, published] = await clone.findBlobs([commit, parent, fetchedTip ?? parent], path);
+  const [file, anchor] = [await clone.file(commit, path), await clone.file(commit, ANCHOR_PATH)];
+  const parsed = anchor && readAnchorHint(anchor.bytes);
+  if (before !== null || published === own || !file || !parsed || 'error' in parsed) return null;
+  const { hint } = parsed;
+  const wanted = hashFileBytes(Buffer.from(generateStarterPolicy({ fleet: hint.fleet, admins, threshold })));
+  if (
+    wanted !== hashFileBytes(file.bytes) ||
+    wanted !== hint.policy ||
+    hint.environment !== environment ||
+    hint.ref !== ref
+  )
+    throw new UsageError(
+      `commit ${commit.slice(0, 12)} has an unpublished policy with other admins or settings\n  help     repeat the options that it was made with, or drop it with: git reset --keep HEAD~1`,
+    );
+  const object = await clone.object(commit);
+  const read = object && readGitObject('commit', object.bytes, { strict: false });
+  return { commit, hint, isSigned: read?.kind === 'parsed' && read.object.signature !== null };
 }

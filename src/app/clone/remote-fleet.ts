@@ -7,10 +7,12 @@ import { parseRequestPath, requestPath } from '../../core/trust/request/request-
 import type { Clone } from '../../ports/clone.ts';
 import type { CloneRemote, RemoteRef } from '../../ports/clone-remote.ts';
 import type { CloneAuthority } from './authority.ts';
-import type { CloneService } from './clone-service.ts';
+import type { CloneRequestEvaluation, CloneService } from './clone-service.ts';
 
 /** Anyone who can open a pull request can add versions, and each one costs two git processes. */
 const MAX_VERSIONS = 20;
+/** Every later branch also has a merged request, so only the first few commits are searched for statements. */
+const MAX_COMMITS = 50;
 
 export interface RemoteFleet {
   readonly remote: CloneRemote;
@@ -110,6 +112,19 @@ export async function findRequestVersions(
     });
   }
   return versions;
+}
+
+/** The returned service works on the commit that has the request. */
+export async function evaluateVersion(
+  local: CloneService,
+  { authority }: RemoteFleet,
+  { commits }: RequestVersion,
+  id: string,
+): Promise<{ readonly service: CloneService; readonly evaluation: CloneRequestEvaluation }> {
+  const service = await local.at(commits[0]!, [authority.commit, ...commits.slice(1, MAX_COMMITS)]);
+  const evaluation = await service.evaluate(authority, id);
+  if (evaluation === null) throw new Error(`${requestPath(id)} is not in ${commits[0]}`);
+  return { service, evaluation };
 }
 
 /** After a removal on the tracked branch, a signature counts only on a commit that follows it. */

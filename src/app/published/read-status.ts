@@ -35,20 +35,30 @@ function unknown(reason: keyof typeof HELP, detail: string): StatusReading {
  * Returns the verified document, or why there is none. The fleet is the one that `commit` names, by default HEAD.
  * A missing, unreachable or refused document is a result, not an error.
  */
-export async function readPublishedStatus(clone: Clone, nowMs: number, commit?: string): Promise<StatusReading> {
+export async function readPublishedStatus(
+  clone: Clone,
+  nowMs: number,
+  commit?: string,
+  remote?: string,
+): Promise<StatusReading> {
   try {
-    return await readAndVerify(clone, nowMs, commit ?? (await clone.head()).commit);
+    return await readAndVerify(clone, nowMs, commit ?? (await clone.head()).commit, remote);
   } catch (error) {
     if (error instanceof Fault) return unknown('unreachable', error.message);
     throw error;
   }
 }
 
-async function readAndVerify(clone: Clone, nowMs: number, commit: string | null): Promise<StatusReading> {
+async function readAndVerify(
+  clone: Clone,
+  nowMs: number,
+  commit: string | null,
+  remote?: string,
+): Promise<StatusReading> {
   const { status } = clone;
   const identity = await readIdentity(clone, commit);
   const ref = getStatusRef(identity);
-  const fetched = await status.fetch(ref);
+  const fetched = await status.fetch(ref, remote);
   if (fetched.kind !== 'fetched') return unknown(fetched.kind, fetched.detail);
   const key = status.identifySigner(fetched);
   if (key === null) return unknown('bad-signature', 'its signature is invalid');

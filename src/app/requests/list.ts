@@ -13,6 +13,7 @@ import {
 import type { PartialArchive } from '../../operations/requests/request-omissions.ts';
 import { listRequestProgress, type RequestProgressItem } from '../../operations/requests/request-progress.ts';
 import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
+import type { TrustSnapshot } from '../../operations/trust/trust-snapshot.ts';
 import { loadTrust } from '../trust/status.ts';
 
 export interface RequestView {
@@ -39,14 +40,21 @@ export interface RequestView {
   readonly items: readonly RequestProgressItem[];
   /** The reasons that the signers gave. They are only included when the request is queried by ID. */
   readonly said: readonly SignerComment[];
+  /** Set if the file has not reached the deployed branch, so that it cannot run whatever its state. */
+  readonly isUnmerged?: true;
 }
 
-/** Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. */
+/**
+ * Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. A query by ID also finds a signed
+ * request that is not merged yet.
+ */
 export async function listRequests(
   ctx: OperationContext,
   { id: only }: { readonly id?: string | undefined } = {},
 ): Promise<readonly RequestView[]> {
-  const trust = await loadTrust(ctx);
+  const merged = await loadTrust(ctx);
+  const unmerged = only === undefined ? null : await findUnmerged(ctx, merged, only);
+  const trust = unmerged ?? merged;
   const views = new Map<string, RequestView>();
   const add = async (id: string, evaluation: RequestEvaluation | null): Promise<void> => {
     const receipt = trust.ledger.receipt(id);
@@ -74,6 +82,7 @@ export async function listRequests(
       ...(storage.length > 0 && { storage }),
       items,
       said: reasons,
+      ...(unmerged && { isUnmerged: true as const }),
     };
     views.set(id, partial.length > 0 ? { ...view, partial } : view);
   };
@@ -84,6 +93,12 @@ export async function listRequests(
     if (only === undefined || only === id)
       views.set(id, { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] });
   return [...views.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+async function findUnmerged(ctx: OperationContext, trust: TrustSnapshot, id: string): Promise<TrustSnapshot | null> {
+  if (trust.presentIds.has(id) || trust.ledger.snapshot(id) !== null) return null;
+  const { findUnmergedRequest } = await import('../../operations/trust/unmerged-requests.ts');
+  return findUnmergedRequest(ctx.deps, trust, id);
 }
 
 async function findDiscards(ctx: OperationContext, request: SignedRequest): Promise<readonly Discard[] | null> {

@@ -133,6 +133,7 @@ export function formatRequest(io: Painter, view: RequestView): string {
       ? []
       : [`  why        ${status.reason}${status.detail === '' ? '' : `: ${oneLine(status.detail)}`}`]),
   ];
+  if (view.isUnmerged) lines.push('  merged     not yet; it runs only once its file is on the deployed branch');
   const subject = (claimed === null ? evaluation?.subject : null) ?? snapshot?.subject ?? '';
   const request = getRequest(view);
   if (subject) lines.push(`  file       sha256:${subject}`);

@@ -54,6 +54,11 @@ export class ArchiveSource implements Required<Source> {
     return (await this.#upstream.listUncommitted?.()) ?? [];
   }
 
+  async exportTo(folder: string, commit: string): Promise<void> {
+    if (!this.#upstream.exportTo) throw new Fault('USAGE', 'this source is not a git repository that can be copied');
+    await this.#upstream.exportTo(folder, commit);
+  }
+
   async commit(id: string): Promise<CommitFacts> {
     const synthetic = this.#findSynthetic(id);
     if (!synthetic) return this.#upstream.commit(id);

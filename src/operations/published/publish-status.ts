@@ -43,9 +43,7 @@ export async function publishStatus(
     const isFresh =
       before.pushed?.inputs === inputs && Math.abs(clock.nowMs() - before.pushed.atMs) < STATUS_REFRESH_MS;
     if (isFresh && !force && overlaps === 0 && before.failure === null) return NOTHING;
-    // Starting from the time keeps the number rising after the state directory was restored from a backup.
-    const sequence = Math.max(before.sequence + 1, Math.floor(clock.nowMs()));
-    state.source.statusPublication.put({ ...before, sequence });
+    const sequence = takeSequence(deps);
     const fault = await pushDocument(ctx, writer, { commit, sequence }, signal);
     if (signal.aborted) return NOTHING;
     const after = readPublication(deps);
@@ -62,11 +60,33 @@ export async function publishStatus(
   }
 }
 
+/** Puts the document into a local repository once, if publishing is configured. Returns the failure, or null. */
+export async function copyStatus(
+  ctx: OperationContext,
+  target: { readonly commit: string; readonly folder: string },
+  signal: AbortSignal,
+): Promise<Fault | null> {
+  const { statusWriter: writer, state } = ctx.deps;
+  if (!writer) return null;
+  const sequence = takeSequence(ctx.deps);
+  // A clone that has read the copy refuses the source's document as rolled back, so that one is due again.
+  state.source.statusPublication.put({ ...readPublication(ctx.deps), pushed: null });
+  return pushDocument(ctx, writer, { ...target, sequence }, signal);
+}
+
+function takeSequence(deps: Dependencies): number {
+  const before = readPublication(deps);
+  // Starting from the time keeps the number rising after the state directory was restored from a backup.
+  const sequence = Math.max(before.sequence + 1, Math.floor(deps.clock.nowMs()));
+  deps.state.source.statusPublication.put({ ...before, sequence });
+  return sequence;
+}
+
 /** Returns the failure, or null. */
 async function pushDocument(
   ctx: OperationContext,
   writer: StatusWriter,
-  { commit, sequence }: { readonly commit: string; readonly sequence: number },
+  { commit, sequence, folder }: { readonly commit: string; readonly sequence: number; readonly folder?: string },
   stop: AbortSignal,
 ): Promise<Fault | null> {
   const signal = AbortSignal.any([stop, AbortSignal.timeout(PUBLISH_TIMEOUT_MS)]);
@@ -78,7 +98,7 @@ async function pushDocument(
     const publishedAtMs = ctx.deps.clock.nowMs();
     const content = await Promise.race([collectStatus(ctx, commit, signal), aborted]);
     const bytes = fitStatusDocument({ format: STATUS_FORMAT, sequence, publishedAtMs, ...content });
-    await writer.publish(getStatusRef(content.identity), bytes, signal);
+    await writer.publish(getStatusRef(content.identity), bytes, signal, folder);
     return null;
   } catch (error) {
     return asFault(error, 'GIT_UNREACHABLE');

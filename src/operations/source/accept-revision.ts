@@ -23,9 +23,42 @@ export async function checkAncestry(deps: Dependencies, tip: string): Promise<Fa
   const { source, state, trust } = deps;
   const accepted = new Set([state.source.acceptedCommits.get(source.spec.name), trust?.ledger?.acceptedTip()]);
   for (const commit of accepted)
-    if (typeof commit === 'string' && commit !== tip && !(await descendsFrom(deps, tip, commit)))
+    if (typeof commit === 'string' && commit !== tip && !(await descendsFrom(deps, tip, commit))) {
+      if (await isBackFromStandby(deps, tip, commit)) continue;
       return (await findUnpushedFault(deps, tip, commit)) ?? createRewrittenFault(deps, tip, commit);
+    }
   return null;
+}
+
+/**
+ * True if the operator has switched back from another repository, and all that `tip` lacks are requests that were added
+ * there. The source has then lost nothing that it ever had. The ledger keeps what those requests did.
+ */
+async function isBackFromStandby(deps: Dependencies, tip: string, accepted: string): Promise<boolean> {
+  const { source, state } = deps;
+  const left = state.source.leftCommits.get(source.spec.url);
+  const isFromElsewhere =
+    state.source.lastSpec.get()?.url !== source.spec.url &&
+    accepted === state.source.acceptedCommits.get(source.spec.name);
+  if (left === null || !isFromElsewhere || !(await descendsFrom(deps, tip, left))) return false;
+  const { onlyAddsRequests } = await import('./request-changes.ts');
+  let commit = accepted;
+  for (let count = 0; count < MAX_UNPUSHED_COMMITS; count++) {
+    const [parent, ...others] = (await source.commit(commit).catch(ignoreCodes('GIT_OBJECT_MISSING')))?.parents ?? [];
+    if (parent === undefined || others.length > 0 || !(await onlyAddsRequests(source, parent, commit))) return false;
+    if (await descendsFrom(deps, tip, parent)) return true;
+    commit = parent;
+  }
+  return false;
+}
+
+/** Stored before anything of another repository is accepted. After a crash, the first record stays the right one. */
+function recordLeftSource({ source, state }: Dependencies): void {
+  const { lastSpec, acceptedCommits, leftCommits } = state.source;
+  const last = lastSpec.get();
+  const commit = acceptedCommits.get(source.spec.name);
+  if (last && commit !== null && last.url !== source.spec.url && leftCommits.get(last.url) === null)
+    leftCommits.put(last.url, commit);
 }
 
 /** Whether the source reported that this object does not exist, as opposed to being damaged or unreadable. */
@@ -94,6 +127,7 @@ export async function acceptRevision(
     const fault = await checkAncestry(deps, tip);
     if (fault) throw fault;
   }
+  recordLeftSource(deps);
   if (ledger && !ledger.acceptTip(tip, before, deps.clock.nowMs()))
     throw new Fault(
       'PLAN_STALE',
@@ -102,5 +136,6 @@ export async function acceptRevision(
   await source.pin('accepted', tip);
   state.source.acceptedCommits.put(source.spec.name, tip);
   state.source.lastSpec.put(source.spec);
+  if (state.source.leftCommits.get(source.spec.url) !== null) state.source.leftCommits.delete(source.spec.url);
   await rememberOverlayIfSafe(deps);
 }

@@ -43,6 +43,7 @@ export async function previewRequests(
   const changes = [...(await deps.source.history(commit, 'requests')), ...(await deps.source.history(tip, 'requests'))];
   const recordedRemovals = readRecordedRemovals(ledger, tip, presentIds);
   const received = await listReceivedCancellations(trust);
+  const spent = ledger.spent();
   const requests: EvaluatedRequest[] = [];
   for (const { id, path, oid, bytes, isRegularBlob, subject } of files) {
     const history = { path, bytes, changes, recordedRemovals };
@@ -54,7 +55,7 @@ export async function previewRequests(
       received,
       policy: chain.effective,
       anchor,
-      spent: ledger.spent(),
+      spent: { ...spent, sinceMs: spent.sinceMs ?? 0 },
       duplicates: requestEntries.filter((other) => other.oid === oid && other.id !== id).map((other) => other.path),
       nowMs: atMs,
     });

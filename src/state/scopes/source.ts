@@ -13,6 +13,8 @@ export function defineSourceScope(store: StateStore) {
     /** The source that this state directory was last deployed from. */
     lastSpec: new SingleValue<SourceSpec>(store, 'source'),
     acceptedCommits: new Repository<string>(store, 'accepted/'),
+    /** The last commit that was accepted from a repository which the source has left, by its URL. */
+    leftCommits: new Repository<string>(store, 'left-source/'),
     /** The last tip that the controller rejected for its rewritten history. */
     rewrittenTips: new Repository<string>(store, 'rewritten-tip/'),
     /** The last commit that passed verification. */

@@ -103,6 +103,11 @@ describe('request --pr', () => {
       2,
     ]);
     expect(opened).toMatchObject([{ headBranch: branch, baseBranch: 'main' }]);
+    expect(opened[0]?.body.match(/(?<=```sh\n)[^`]*/g)).toEqual(
+      ['approve', 'reject'].map(
+        (verb) => `windlass ${verb} ${json['id']} --push --sha256 ${String(json['sha256']).slice(0, 16)}\n`,
+      ),
+    );
     expect([origin('rev-parse', `${branch}^`), origin('rev-parse', 'main')]).toEqual([tip, tip]);
     expect([listTags(origin), listLocalTags()]).toEqual([json['tags'], json['tags']]);
     expect(readCheckout()).toEqual(before);
@@ -178,7 +183,30 @@ describe('request --push', () => {
   });
 });
 
+describe('requests ID in a clone', () => {
+  it('shows who has signed an unmerged request, and claims no state once it was merged', async () => {
+    await people.runAs('anna', ...PURGE, '--id', 'one', '--pr');
+    await people.runAs('bert', 'approve', 'one', '--push');
+    const cleo = cloneFor('cleo');
+    const clone = () => openClone({ folder: cleo.git('rev-parse', '--show-toplevel'), run, env: people.env });
+    const show = async () => (await people.windlass(['requests', 'one', '--published', '-o', 'json'], { clone })).json;
+    const signers = { requester: 'anna', approvedBy: ['bert'] };
+    expect(await show()).toMatchObject({ ...signers, state: 'awaitingApprovals', missing: 1, mayStillSign: ['cleo'] });
+    origin('update-ref', 'refs/heads/main', 'request/one');
+    expect(await show()).toMatchObject({ ...signers, state: 'unknown' });
+  });
+});
+
 describe('approve and reject with --push', () => {
+  it('names ssh-add for a locked key, and leaves no tag behind', async () => {
+    await people.runAs('anna', ...PURGE, '--id', 'one', '--pr');
+    const tags = listLocalTags();
+    people.sh('ssh-keygen', '-q', '-p', '-N', 'a passphrase', '-f', people.file('bert'));
+    const { code, out, err } = await people.runAs('bert', 'approve', 'one', '--push');
+    expect(out + err).toMatch(/SIGNING_FAILED[\s\S]*ssh-add/);
+    expect([code === 0, listLocalTags()]).toEqual([false, tags]);
+  });
+
   const request = (reason: string, ...more: string[]) =>
     people.runAs('anna', ...PURGE, '--id', 'one', '--reason', reason, '--pr', ...more);
 

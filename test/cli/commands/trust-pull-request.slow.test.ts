@@ -1,5 +1,5 @@
 // Tests that the anchor and policy signatures survive a pull request into a protected branch.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { run } from '../../../src/adapters/process/run.ts';
@@ -75,6 +75,29 @@ describe('windlass trust init', () => {
     merge(proposalBranch(), 'squash');
     expect(onOrigin('rev-list', 'main').split('\n')).toContain(genesis);
     expect(onOrigin('ls-tree', '-r', '--name-only', 'main')).toBe('trust/anchor.yaml\ntrust/policy/v0001.yaml');
+  });
+
+  it('is repeated with --pr after a protected branch refused --push, and prints the same anchor', async () => {
+    people.commitFile('README.md', 'a fleet\n');
+    people.git('push', '-q', '-u', 'origin', 'main');
+    mkdirSync(`${origin}/hooks`, { recursive: true });
+    writeFileSync(`${origin}/hooks/update`, '#!/bin/sh\n[ "$1" != refs/heads/main ]\n', { mode: 0o755 });
+    const initAs = (name: SignerName, flag: string) =>
+      people.runAs('anna', 'trust', 'init', '--admin', `${name}=${people.file(`${name}.pub`)}`, flag);
+    const refused = await initAs('anna', '--push');
+    expect([refused.code, refused.err]).toEqual([1, expect.stringContaining('--pr')]);
+    expect((await initAs('bert', '--pr')).code).toBe(3);
+    for (const _ of [1, 2]) {
+      const { code, json } = await initAs('anna', '--pr');
+      expect([code, json]).toEqual([0, { ...refused.json, published: true, pullRequest: null }]);
+    }
+    expect(onOrigin('rev-parse', proposalBranch())).toBe(refused.json['commit']);
+
+    rmSync(`${origin}/hooks/update`);
+    merge(proposalBranch(), 'squash');
+    expect((await initAs('anna', '--pr')).code).toBe(3);
+    people.git('switch', '-q', 'main');
+    people.git('pull', '-q', '--ff-only');
   });
 
   it('finds a deployed master that exists only on the remote', async () => {

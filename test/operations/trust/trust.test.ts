@@ -756,6 +756,21 @@ async function verifyTip(fleet: Fleet): Promise<string> {
   return fault === null ? 'ok' : `${fault.data['reason']}: ${fault.message}`;
 }
 
+it('shows the signers of a request that is not merged, and records nothing about it', async () => {
+  const fleet = await open();
+  const main = fleet.git('rev-parse', 'HEAD');
+  const subject = fleet.request('open');
+  fleet.tag(fleet.message('request', subject), 'anna');
+  fleet.tag(fleet.message('approve', subject, { body: 'Reason: agreed' }), 'bert');
+  fleet.git('reset', '-q', '--hard', main);
+  const { code, out } = await runCommand(fleet.ctx.deps, 'requests', 'open', '-o', 'json');
+  expect([code, JSON.parse(out)]).toMatchObject([
+    0,
+    { isUnmerged: true, evaluation: { approvals: [{ principal: 'bert' }], missing: 1 }, said: [{ reason: 'agreed' }] },
+  ]);
+  expect(fleet.states()).toEqual({});
+});
+
 describe('a deploy that needs signatures', () => {
   it('head: accepts only a tip signed by a deployer', async () => {
     const fleet = await open({ deploy: 'head' });
@@ -769,6 +784,24 @@ describe('a deploy that needs signatures', () => {
     expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
     fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
     expect(await verdict()).toBe('ok');
+  });
+
+  it('head: the commit of a request does not vouch for the unsigned ones below it', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.request('unsigned', null);
+    fleet.request('first');
+    expect(await verifyTip(fleet)).toBe('ok');
+    const hidden = fleet.commit({ 'a.txt': '1' });
+    const refused = new RegExp(`^no-signature: commit ${hidden.slice(0, 12)}`);
+    const subject = fleet.request('second');
+    expect(await verifyTip(fleet)).toMatch(refused);
+    fleet.approve(subject, 'anna');
+    expect(await verifyTip(fleet)).toMatch(refused);
+    fleet.commit({ 'requests/third.yaml': fleet.file('requests/second.yaml') }, 'Add request third', 'anna');
+    expect(await verifyTip(fleet)).toMatch(refused);
+    fleet.commit({}, 'Accept', 'anna');
+    fleet.request('fourth');
+    expect(await verifyTip(fleet)).toBe('ok');
   });
 
   it('head: a permission applies only after the commit that grants it', async () => {

@@ -20,7 +20,7 @@ import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
 import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
 import { openRemote } from './remote.ts';
-import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
+import { type CloneGit, openCloneGit, tailGitOutput, toCommitFault } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
 import { writeCommit } from './write-commit.ts';
 
@@ -28,6 +28,7 @@ const MAX_STATEMENTS = 20_000;
 /** These entries exist in the git directory during a merge, cherry-pick, revert or rebase. */
 const IN_PROGRESS_MARKERS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
 const TRAILER = '^Windlass-Type: ';
+const SIGNATURE_END = /\n-----END [A-Z ]+-----\s*$/;
 
 export interface CloneOptions {
   /** Any folder inside the working tree. */
@@ -300,7 +301,7 @@ class GitClone implements Clone {
   async tag({ name, message, commit }: NewTag): Promise<string> {
     if ((await this.#git.tryRun(['check-ref-format', `refs/tags/${name}`])).exitCode !== 0)
       throw new Fault('CLONE_REFUSED', `${name} is not a valid tag name`);
-    await this.#git.sign(
+    const { stderr } = await this.#git.sign(
       [
         '-c',
         'i18n.commitEncoding=UTF-8',
@@ -317,7 +318,11 @@ class GitClone implements Clone {
       true,
     );
     const { stdout } = await this.#git.run(['rev-parse', '--verify', `refs/tags/${name}`]);
-    return trimNewline(stdout);
+    const oid = trimNewline(stdout);
+    // Some versions of git, such as 2.39, exit with 0 and create an unsigned tag if ssh-keygen fails.
+    if (SIGNATURE_END.test((await this.#git.run(['cat-file', 'tag', oid])).stdout)) return oid;
+    await this.setRef(`refs/tags/${name}`, null);
+    throw toCommitFault(stderr, true);
   }
 
   async refs(prefix: string): Promise<readonly { readonly name: string; readonly oid: string }[]> {
@@ -336,6 +341,16 @@ class GitClone implements Clone {
     const input = commits.map((commit) => `${commit}:${path}\n`).join('');
     const lines = (await this.#git.run(['cat-file', '--batch-check'], input)).stdout.split('\n');
     return commits.map((_, index) => /^([0-9a-f]{40}) blob /.exec(lines[index] ?? '')?.[1] ?? null);
+  }
+
+  async moveToBranch(name: string): Promise<void> {
+    const { commit, branch } = await this.head();
+    if (commit === null || branch === null)
+      throw new Fault('CLONE_REFUSED', 'cannot move a commit: check out a branch first');
+    const [ref, reason] = [`refs/heads/${name}`, `windlass: to ${name}`];
+    await this.#git.run(['update-ref', '-m', reason, ref, commit, '0'.repeat(40)]);
+    await this.#git.run(['symbolic-ref', '-m', reason, 'HEAD', ref]);
+    await this.#git.run(['update-ref', '-m', reason, branch, `${commit}^`, commit]);
   }
 
   async fastForward(commit: string): Promise<boolean> {

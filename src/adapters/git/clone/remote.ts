@@ -28,15 +28,19 @@ interface RemoteSystem {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Defaults to `origin`, or to the only remote. Returns null if the clone has none. */
+/** Leaves out the login of a URL, which may be a token. */
+export const describeRemote = (target: string): string => target.replace(/^(https?:\/\/)[^/]*@/i, '$1');
+
+/** `wanted` is a name, URL or path, and defaults to `origin`, or to the only remote. Returns null if the clone has none. */
 export async function openRemote(git: CloneGit, system: RemoteSystem, wanted?: string): Promise<CloneRemote | null> {
   const names = (await git.run(['remote'])).stdout.split('\n').filter((line) => line !== '');
   if (wanted === undefined && names.length === 0) return null;
   const name = wanted ?? (names.length === 1 ? names[0]! : 'origin');
+  if (!names.includes(name) && /[/:]/.test(name)) return new GitRemote(name, name, git, system);
   if (!names.includes(name))
     throw new Fault(
       'CLONE_REFUSED',
-      `this clone has no remote ${name}; pass --remote with one of: ${names.join(', ')}`,
+      `this clone has no remote ${name}; pass --remote with a URL or one of: ${names.join(', ')}`,
     );
   const url = (await git.run(['remote', 'get-url', '--', name])).stdout.trim();
   return new GitRemote(name, url, git, system);
@@ -45,11 +49,15 @@ export async function openRemote(git: CloneGit, system: RemoteSystem, wanted?: s
 class GitRemote implements CloneRemote {
   readonly name: string;
   readonly url: string;
+  readonly isConfigured: boolean;
+  readonly #target: string;
   readonly #git: CloneGit;
   readonly #system: RemoteSystem;
 
-  constructor(name: string, url: string, git: CloneGit, system: RemoteSystem) {
-    this.name = name;
+  constructor(target: string, url: string, git: CloneGit, system: RemoteSystem) {
+    this.name = describeRemote(target);
+    this.isConfigured = target !== url;
+    this.#target = target;
     this.url = url;
     this.#git = git;
     this.#system = system;
@@ -69,7 +77,7 @@ class GitRemote implements CloneRemote {
       '--refmap=',
       ...(isShallow ? ['--unshallow'] : []),
       '--',
-      this.name,
+      this.#target,
       ...SOURCES.map(([source, folder]) => `+${source}:${FETCHED}/${folder}`),
     ]);
     if (exitCode !== 0)
@@ -93,7 +101,7 @@ class GitRemote implements CloneRemote {
       ...(refspecs.length > 1 ? ['--atomic'] : []),
       ...options.map((option) => `--push-option=${option}`),
       '--',
-      this.name,
+      this.#target,
       ...refspecs,
     ]);
     if (exitCode !== 0 && options.length > 0 && stderr.includes('does not support push options'))

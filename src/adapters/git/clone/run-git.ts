@@ -168,7 +168,7 @@ const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
     'no signing key is configured; run git config gpg.format ssh, then git config user.signingkey FILE.pub',
   ],
   [
-    /incorrect passphrase|agent refused|No private key found|couldn't find key in agent/i,
+    /incorrect passphrase|agent refused|No private key found|couldn't find key in agent|agent socket/i,
     'cannot use the SSH signing key; add it to your agent with ssh-add FILE',
   ],
   [/No secret key|skipped "/i, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],
@@ -178,7 +178,7 @@ const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-function toCommitFault(stderr: string, isSigned: boolean): Fault {
+export function toCommitFault(stderr: string, isSigned: boolean): Fault {
   const advice = ERROR_ADVICE.find(([pattern]) => pattern.test(stderr))?.[1];
   const code = isSigned ? 'SIGNING_FAILED' : 'CLONE_REFUSED';
   return new Fault(code, advice ?? (isSigned ? 'git could not sign' : 'git could not commit'), {

@@ -3,6 +3,7 @@
 import { MAX_STATUS_BYTES } from '../../../core/published/document.ts';
 import type { FetchedStatus, StatusReader } from '../../../ports/status-ref.ts';
 import { ProcessError, type Run } from '../../process/run.ts';
+import { describeRemote } from '../clone/remote.ts';
 import { openCloneGit } from '../clone/run-git.ts';
 import { DOCUMENT_FILE, identifySigner, SIGNATURE_FILE } from './signed-files.ts';
 
@@ -31,7 +32,8 @@ export function createStatusReader({ folder, run, env }: StatusReaderOptions): S
   }
 
   /** Returns null after a successful fetch. */
-  async function download(remote: string, ref: string, localRef: string): Promise<FetchedStatus | null> {
+  async function download(target: string, ref: string, localRef: string): Promise<FetchedStatus | null> {
+    const remote = describeRemote(target);
     const inherited = Object.entries(env).flatMap(([name, value]) =>
       value === undefined || WITHHELD_VARIABLES.test(name) ? [] : [[name, value]],
     );
@@ -41,7 +43,7 @@ export function createStatusReader({ folder, run, env }: StatusReaderOptions): S
         args: [
           ...['-c', 'core.hooksPath=/dev/null', '-c', 'gc.auto=0', '-c', 'maintenance.auto=false', 'fetch', '--quiet'],
           ...['--no-tags', '--no-prune', '--no-recurse-submodules', '--no-write-fetch-head', '--refmap='],
-          ...['--end-of-options', remote, `+${ref}:${localRef}`],
+          ...['--end-of-options', target, `+${ref}:${localRef}`],
         ],
         cwd: folder,
         env: { ...Object.fromEntries(inherited), LC_ALL: 'C', GIT_TERMINAL_PROMPT: '0' },
@@ -73,8 +75,8 @@ export function createStatusReader({ folder, run, env }: StatusReaderOptions): S
   }
 
   return {
-    async fetch(ref) {
-      const remote = await findRemote();
+    async fetch(ref, wanted) {
+      const remote = wanted ?? (await findRemote());
       // A controller can watch this very repository by its path.
       if (remote === null)
         return (await git.find(['rev-parse', '--quiet', '--verify', ref])) === null

@@ -37,8 +37,8 @@ export function createStatusWriter({
   credentials,
   network,
 }: StatusWriterOptions): StatusWriter {
-  async function push(ref: string, bytes: Uint8Array, dryRun: boolean, signal: AbortSignal): Promise<void> {
-    const address = parseAddress(url);
+  async function push(ref: string, bytes: Uint8Array, dryRun: boolean, signal: AbortSignal, to = url): Promise<void> {
+    const address = parseAddress(to);
     if (address.kind === 'local') await requireOwnRepository(address.path);
     const { directory: gitDir, dispose } = await new ScratchFolders(scratchDir).create();
     const limits = { deadlineMs: GIT_MS, maxOutputBytes: MAX_OUTPUT_BYTES, signal };
@@ -75,7 +75,7 @@ export function createStatusWriter({
   }
   return {
     fingerprint: () => computeFingerprint(key().publicKey),
-    publish: (ref, bytes, signal) => push(ref, bytes, false, signal),
+    publish: (ref, bytes, signal, folder) => push(ref, bytes, false, signal, folder),
     probe: (ref, signal) => push(ref, new Uint8Array(), true, signal),
   };
 }

@@ -10,7 +10,7 @@ import type { RequestEvaluation } from '../../../core/trust/request/request-eval
 import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
 import { findRequestRules } from '../../../core/trust/request/request-rules.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import type { Command, CommandContext } from '../../command.ts';
+import { type Command, type CommandContext, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatPublication, openPushRemote, publish, publishFlags } from '../../publish.ts';
@@ -112,7 +112,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const reason = singleLineFlag(flags, 'reason');
   const earlier =
     remote && (await findEarlierSignature(service, authority, before, { type: action, principal: signer.principal }));
-  const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit);
+  const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit, textFlag(flags, 'remote'));
   const published = describePublishedRequest(reading, { id, subject, request }, service.nowMs());
   const warnings = [
     ...located.warnings,

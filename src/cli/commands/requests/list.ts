@@ -1,9 +1,12 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 
+import { Fault } from '../../../core/fault.ts';
+import type { RequestSummary } from '../../../core/request/summary.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { createUnknownFault, lookUpPublished, PUBLISHED_FLAG } from '../../published.ts';
+import { openCloneService } from '../../signing.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
 import { formatSummary, formatSummaryTable } from '../../views/request-summary.ts';
 
@@ -11,7 +14,7 @@ export const command: Command = {
   path: ['requests'],
   summary: 'list requests or show the state of one',
   details:
-    'With an ID, shows who has signed and why the request is pending. In a clone on another machine, reads the status document that the controller publishes.',
+    'With an ID, shows who has signed and why the request is pending, also before it is merged. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[ID]',
   example: 'windlass requests purge-shop-20261201-4f2a',
   arity: [0, 1],
@@ -66,7 +69,10 @@ async function showPublishedRequests(context: CommandContext, id: string | undef
   // With a trust anchor the signatures can still be evaluated here, and the outcome is reported as unknown.
   if (document === null && host?.fleet) return null;
   const { listCloneRequests } = await import('../../../app/published/list-requests.ts');
-  const requests = await listCloneRequests(clone, document, id);
+  const listed = await listCloneRequests(clone, document, id);
+  const isReachable = reading.kind === 'verified' || reading.reason !== 'unreachable';
+  const needsRemote = id !== undefined && isReachable && !document?.requests.some((request) => request.id === id);
+  const requests = needsRemote ? await Promise.all(listed.map((request) => addSigners(context, request))) : listed;
   const [first] = requests;
   if (first === undefined && document === null)
     throw createUnknownFault("the controller's requests are unknown", reading);
@@ -77,4 +83,14 @@ async function showPublishedRequests(context: CommandContext, id: string | undef
   else if (first === undefined) io.log('the status document lists no requests');
   else io.print(id === undefined ? formatSummaryTable(requests, io.width) : formatSummary(io, first, Date.now()));
   return EXIT.done;
+}
+
+async function addSigners(context: CommandContext, request: RequestSummary): Promise<RequestSummary> {
+  const { describeRemoteRequest } = await import('../../../app/published/remote-request.ts');
+  try {
+    return await describeRemoteRequest(await openCloneService(context), request);
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    return { ...request, warnings: [...request.warnings, `cannot tell who has signed: ${error.message}`] };
+  }
 }

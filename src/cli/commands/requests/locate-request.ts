@@ -3,6 +3,7 @@
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneRemote, CloneRequestEvaluation, CloneService } from '../../../app/clone/clone-service.ts';
 import {
+  evaluateVersion,
   fetchFleet,
   findRequestVersions,
   listRemoteRequestIds,
@@ -18,8 +19,6 @@ import { formatDetailRow, quoteFileText } from '../../views/approval.ts';
 
 /** A shorter prefix could be matched by a file that was made for that purpose. */
 const SHA256_DIGITS = 16;
-/** Every later branch also has a merged request, so only the first few commits are searched for statements. */
-const MAX_COMMITS = 50;
 
 export interface LocatedRequest {
   /** Works on the commit that has the request. */
@@ -75,10 +74,9 @@ export async function locateOnRemote(
       ].join('\n'),
     );
   }
-  const { commits, places, isOnBranch } = await chooseVersion(context, id, versions);
-  const service = await local.at(commits[0]!, [authority.commit, ...commits.slice(1, MAX_COMMITS)]);
-  const evaluation = await service.evaluate(authority, id);
-  if (evaluation === null) throw new Error(`${requestPath(id)} is not in ${commits[0]}`);
+  const version = await chooseVersion(context, id, versions);
+  const { places, isOnBranch } = version;
+  const { service, evaluation } = await evaluateVersion(local, fleet, version, id);
   return {
     service,
     authority,

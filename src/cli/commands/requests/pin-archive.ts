@@ -17,7 +17,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { PublishedArchive } from '../../../core/published/document.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { chooseFromList } from '../../choose.ts';
-import type { CommandContext } from '../../command.ts';
+import { type CommandContext, textFlag } from '../../command.ts';
 import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
@@ -108,7 +108,7 @@ async function readInventory(
   wanted: unknown,
 ): Promise<ControllerInventory | null> {
   const local = await readLocalInventory(context, service, wanted);
-  const reading = await readPublishedStatus(service.clone, Date.now(), commit);
+  const reading = await readPublishedStatus(service.clone, Date.now(), commit, textFlag(context.flags, 'remote'));
   if (reading.kind === 'verified' && local?.archives?.length) {
     const published = new Set(reading.document.archives?.map(({ id }) => id));
     if (published.size === 0 || local.archives.some(({ id }) => published.has(id))) return local;

@@ -5,6 +5,7 @@ import type { RequestDraft } from '../../../app/clone/new-request.ts';
 import { type Destination, followPush, markPending, prepareBranch } from '../../../app/clone/publish-request.ts';
 import type { RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { codeBlock } from '../../../core/markdown/markdown.ts';
+import { formatSigningCommand } from '../../../core/request/commands.ts';
 import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
 import type { CommandContext } from '../../command.ts';
 import { formatPublication, publish } from '../../publish.ts';
@@ -50,7 +51,7 @@ export async function pushRequest(
         };
   const published = publication.state === 'published';
   if (published && (pullRequest === null || pullRequest.state === 'open')) await markPending(local, id, null);
-  if (published && commit !== null) await followPush(local, destination, commit);
+  if (published && commit !== null && remote.isConfigured) await followPush(local, destination, commit);
 
   const painter = context.io.stderrPainter;
   const retry = `run the same command again${name === base ? `, with --pr if ${base} is protected` : ''}; it resumes this request`;
@@ -70,9 +71,11 @@ export async function pushRequest(
   };
 }
 
-const formatBody = ({ file: { id }, bytes }: RequestDraft): string =>
+const formatBody = ({ file: { id, sha256 }, bytes }: RequestDraft): string =>
   [
     codeBlock(decodeUtf8(bytes) ?? '', 'yaml'),
-    'The request runs once it is merged and has enough signatures. A review here is not a signature. To sign:',
-    codeBlock(`windlass approve ${id} --push\nwindlass reject ${id} --push`, 'sh'),
+    'The request runs once it is merged and has enough signatures. A review here is not a signature. To approve it:',
+    codeBlock(formatSigningCommand('approve', { id, subject: sha256 }), 'sh'),
+    'To reject it instead:',
+    codeBlock(formatSigningCommand('reject', { id, subject: sha256 }), 'sh'),
   ].join('\n\n');

@@ -18,7 +18,8 @@ const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
 export const init: Command = {
   path: ['trust', 'init'],
   summary: 'create the first trust policy and the trust anchor',
-  details: "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml.",
+  details:
+    "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml. If it is not published yet, the same command with --push or --pr publishes it.",
   usage: '--admin NAME=KEY-FILE…',
   example: 'windlass trust init --admin anna=anna.pub --admin bert=bert.asc --threshold 2 --environment production',
   arity: [0, 0],

@@ -40,17 +40,15 @@ export async function publishTrustChange(
           pullRequest: null,
         };
   const lines = [...formatPublication(io.stderrPainter, publication)];
-  if (publication.state !== 'published' && branch?.name === base) {
-    const refs = ['HEAD:refs/heads/BRANCH', ...tags.map((tag) => `refs/tags/${tag}`)].join(' ');
+  if (publication.state !== 'published' && branch?.name === base)
     lines.push(
       formatDetailRow(
         'or',
-        `if ${base} is protected: git push ${publication.remote} ${refs}, then open a pull request`,
+        `if ${base} is protected, run the same command with --pr${flags['push'] ? ' instead of --push' : ''}`,
       ),
     );
-  }
   if (pullRequest !== null) {
-    // The usual advice is to repeat the command, but `trust init` runs only once.
+    // The usual advice is to repeat the command, but `trust policy sign` refuses --pr for a pushed version.
     const next = `open one from ${branch?.name} into ${base}`;
     lines.push(
       ...formatPullRequest(io.stderrPainter, pullRequest.state === 'failed' ? { ...pullRequest, next } : pullRequest),
