@@ -10,7 +10,7 @@ import { findServerProgram, NOBODY, probeHttp, type RunningServer, start } from 
 export const MERGE_STYLES = ['merge', 'rebase', 'rebase-merge', 'squash', 'fast-forward-only'] as const;
 export type MergeStyle = (typeof MERGE_STYLES)[number];
 
-const PASSWORD = 'a-password-of-the-tests';
+export const GITEA_PASSWORD = 'a-password-of-the-tests';
 const READY_MS = 30_000;
 
 export interface GiteaUser {
@@ -96,13 +96,21 @@ export class Gitea {
 
   async createUser(name: string, scopes: readonly string[] = ['all']): Promise<GiteaUser> {
     const email = `${name}@example.invalid`;
-    const account = ['--username', name, '--password', PASSWORD, '--email', email, '--must-change-password=false'];
+    const account = [
+      '--username',
+      name,
+      '--password',
+      GITEA_PASSWORD,
+      '--email',
+      email,
+      '--must-change-password=false',
+    ];
     await this.#runCommand(['admin', 'user', 'create', ...account]);
     return { name, email, token: await this.createToken(name, scopes) };
   }
 
   async createToken(name: string, scopes: readonly string[]): Promise<string> {
-    const login = `Basic ${Buffer.from(`${name}:${PASSWORD}`).toString('base64')}`;
+    const login = `Basic ${Buffer.from(`${name}:${GITEA_PASSWORD}`).toString('base64')}`;
     const body = { name: `token-${++this.#tokens}`, scopes };
     return (await this.#send<{ sha1: string }>(login, 'POST', `/users/${name}/tokens`, body)).sha1;
   }

@@ -10,6 +10,12 @@ import type { SampleFleet } from './sample-fleet.ts';
 export interface PageOptions {
   /** The default is the operator's token. With `none`, the page starts signed out. */
   readonly token?: 'operator' | 'readOnly' | 'none';
+  /** With the token `none`, the page opens this URL instead of the route. */
+  readonly link?: string;
+  /** The answer to a proxy that asks for a password. */
+  readonly login?: { readonly username: string; readonly password: string };
+  /** Other servers that the test visits. Their pages are not watched. */
+  readonly otherOrigins?: readonly string[];
   readonly theme?: 'light' | 'dark';
   readonly phone?: boolean;
   /** Console errors that the test provokes, such as `/status of 404/`. */
@@ -33,8 +39,12 @@ export function launchBrowser(network?: PrivateNetwork): Promise<Browser> {
   if (executablePath === undefined)
     throw new Error('chromium is not on PATH\n  help: install it, or set WINDLASS_CHROMIUM to its path');
   const args = ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update'];
-  // The browser cannot resolve any name, so neither it nor a page reaches another host.
-  args.push('--disable-sync', '--no-first-run', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1');
+  // The browser cannot resolve any name but localhost, so neither it nor a page reaches another host.
+  args.push(
+    '--disable-sync',
+    '--no-first-run',
+    '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost',
+  );
   if (!network) return chromium.launch({ executablePath, args });
   const env = { ...process.env, WINDLASS_NETWORK: network.path, WINDLASS_CHROMIUM: executablePath };
   return chromium.launch({ executablePath: join(import.meta.dirname, 'chromium-in-network'), args, env });
@@ -45,32 +55,38 @@ export async function openPage(
   browser: Browser,
   sample: SampleFleet,
   route: string,
-  { token = 'operator', theme = 'light', phone = false, allowErrors, prepare }: PageOptions = {},
+  { token = 'operator', theme = 'light', phone = false, allowErrors, prepare, ...options }: PageOptions = {},
 ): Promise<WatchedPage> {
+  const { link = `${sample.url}/#${route}`, login, otherOrigins = [] } = options;
   const context = await browser.newContext({
     viewport: phone ? { width: 375, height: 740 } : { width: 1360, height: 860 },
     colorScheme: theme,
     reducedMotion: 'reduce',
     locale: 'en-GB',
     timezoneId: 'UTC',
+    ...(login && { httpCredentials: login }),
     permissions: ['clipboard-read', 'clipboard-write'],
   });
   context.setDefaultTimeout(30_000);
   const page = await context.newPage();
   const problems: string[] = [];
+  const report = (problem: string): void => {
+    if (!otherOrigins.includes(new URL(page.url()).origin)) problems.push(problem);
+  };
   // Chromium reports a violation of the content security policy as a console error.
   page.on('console', (message) => {
     const text = message.text();
     const isAllowed = allowErrors?.test(text) && !text.includes('Content Security Policy');
-    if (message.type() === 'error' && !isAllowed) problems.push(`console: ${text} (${message.location().url})`);
+    if (message.type() === 'error' && !isAllowed) report(`console: ${text} (${message.location().url})`);
   });
-  page.on('pageerror', (error) => problems.push(`exception: ${error.stack ?? error.message}`));
+  page.on('pageerror', (error) => report(`exception: ${error.stack ?? error.message}`));
   page.on('request', (request) => {
     const url = request.url();
-    if (!url.startsWith('data:') && new URL(url).origin !== sample.url) problems.push(`request to ${url}`);
+    if (!url.startsWith('data:') && ![new URL(link).origin, ...otherOrigins].includes(new URL(url).origin))
+      problems.push(`request to ${url}`);
   });
   await prepare?.(page);
-  if (token === 'none') await page.goto(`${sample.url}/#${route}`);
+  if (token === 'none') await page.goto(link);
   else {
     await page.goto(`${sample.url}/#token=${sample.tokens[token]}`);
     await page.getByRole('button', { name: 'Sign out' }).waitFor({ state: 'attached' });

@@ -24,6 +24,8 @@ export interface Dashboard {
    * violated the content security policy, contacted another host or rendered the sample's markup as HTML.
    */
   open(route: string, options?: PageOptions): Promise<Page>;
+  /** Lets the browser reach another port of the machine's loopback. */
+  relay(port: number): Promise<void>;
   /**
    * Checks the page as it is now: axe-core finds nothing and it does not scroll sideways. With
    * WINDLASS_SCREENSHOTS=FOLDER, it also saves NAME.png there.
@@ -79,6 +81,7 @@ export function setUpDashboard(): Dashboard {
       opened.push(watched);
       return watched.page;
     },
+    relay: (port) => network.relay(port),
     async checkLayout(page, name) {
       if (screenshots) {
         mkdirSync(screenshots, { recursive: true });

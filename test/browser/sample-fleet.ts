@@ -8,6 +8,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { parse, stringify } from 'yaml';
 import { docker, until } from '../e2e/fleet.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 import { createSampleFiles, type Files, STACKS, type StackNames } from './sample-files.ts';
@@ -130,6 +131,18 @@ export class SampleFleet {
       },
       (isReady) => isReady === true,
     );
+  }
+
+  /** Restarts the controller with more settings. Those in `api` are added to the tokens. */
+  async restartWith({ api, ...more }: { readonly api: object; readonly notify: readonly object[] }): Promise<void> {
+    const settings = parse(this.#read('windlass.yaml'));
+    await this.stopController();
+    writeFileSync(this.#path('windlass.yaml'), stringify({ ...settings, ...more, api: { ...settings.api, ...api } }));
+    await this.startController();
+  }
+
+  readLog(): string {
+    return this.#read('controller.log');
   }
 
   async stopController(): Promise<void> {

@@ -4,6 +4,7 @@ import { setUpDashboard } from '../browser/dashboard.ts';
 import { describeActions } from './dashboard/actions.ts';
 import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
+import { describeOnCall } from './dashboard/on-call.ts';
 import { describeOverview } from './dashboard/overview.ts';
 import { describeRequests } from './dashboard/requests.ts';
 import { describeStack } from './dashboard/stack.ts';
@@ -23,3 +24,5 @@ describeOverview(ui);
 describeStack(ui);
 describeActions(ui);
 describeFrame(ui);
+// It comes last, because it changes the controller's settings and leaves a stack rolled back.
+describeOnCall(ui);

@@ -31,7 +31,7 @@ export function SignIn({ access: { provider, acceptsTokens, problem } }: { reado
   const route = query === '' ? path : `${path}?${query}`;
   return (
     <main className="sign-in">
-      <Paper withBorder p="xl" w="100%" maw={400}>
+      <Paper withBorder p={{ base: 'md', xs: 'xl' }} w="100%" maw={400}>
         <Stack>
           <Group gap="sm" wrap="nowrap">
             <img src={logo} alt="" width={32} height={32} />
@@ -43,7 +43,9 @@ export function SignIn({ access: { provider, acceptsTokens, problem } }: { reado
           {problem !== undefined && check.isIdle && <Alert color="red">{problem}</Alert>}
           {provider && (
             <Button component="a" href={`${provider.url}?return=${encodeURIComponent(route)}`}>
-              Continue with {provider.name}
+              <Text span inherit truncate lh="md">
+                Continue with {provider.name}
+              </Text>
             </Button>
           )}
           {provider && acceptsTokens && <Divider label="or" />}
