@@ -8,7 +8,7 @@ import { HttpError, refuseBusy } from './errors.ts';
 import type { Limits } from './limits.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import type { ServerSettings } from './settings.ts';
-import type { Failures } from './sign-in/failures.ts';
+import { type Failures, WRONG_TOKEN } from './sign-in/failures.ts';
 import type { Sessions } from './sign-in/sessions.ts';
 import { readBearerToken, type Tokens } from './tokens.ts';
 
@@ -23,8 +23,22 @@ export interface Access {
 }
 
 /** A proxy in front may use the Authorization header for itself, so a session counts whatever else is in there. */
-export function findCaller({ tokens, sessions }: Access, incoming: IncomingMessage): Caller | null {
+function findCaller({ tokens, sessions }: Access, incoming: IncomingMessage): Caller | null {
   return tokens.find(incoming.headers.authorization) ?? sessions.find(incoming);
+}
+
+/** For use outside of the router, so it never throws. */
+export function isCaller(
+  access: Access,
+  incoming: IncomingMessage,
+  { ignoresToken = false }: { readonly ignoresToken?: boolean } = {},
+): boolean {
+  try {
+    return (ignoresToken ? access.sessions.find(incoming) : findCaller(access, incoming)) !== null;
+  } catch {
+    // The router meets the same failure to read a session, and reports it.
+    return false;
+  }
 }
 
 /** Sets `caller`. Every method besides GET and HEAD is an action, so that no route can forget to check the role. */
@@ -37,7 +51,8 @@ export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
     const { authorization } = incoming.headers;
     const caller = findCaller(access, incoming);
     if (!caller) {
-      failures.record(request, readBearerToken(authorization) === undefined ? undefined : 'the token is not valid');
+      if (readBearerToken(authorization) !== undefined) failures.report(incoming, WRONG_TOKEN);
+      failures.count(incoming);
       throw tokens.explainRefusal(authorization);
     }
     limiter.take(`${caller.name} ${addresses.find(incoming)}`);

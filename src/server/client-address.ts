@@ -1,6 +1,6 @@
 // Finds the address of a request's client, which may be behind reverse proxies.
 import type { IncomingMessage } from 'node:http';
-import { BlockList, isIP } from 'node:net';
+import { BlockList, isIP, type Socket } from 'node:net';
 import { UNIX_PEER } from './settings.ts';
 
 const getFamily = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
@@ -10,6 +10,10 @@ const unmapIpv4 = (address: string): string => address.replace(/^::ffff:(?=\d+\.
 
 /** Some proxies append the client's port. */
 const stripPort = (entry: string): string => entry.replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2');
+
+/** A TCP socket that is closed has no address either. */
+const getPeer = ({ remoteAddress, destroyed }: Socket): string =>
+  unmapIpv4(remoteAddress ?? (destroyed ? 'unknown' : UNIX_PEER));
 
 export class ClientAddresses {
   readonly #proxies = new BlockList();
@@ -25,10 +29,9 @@ export class ClientAddresses {
 
   /** Each proxy appends its peer to X-Forwarded-For, so all that precedes the entries of trusted proxies may be forged. */
   find({ socket, headers }: IncomingMessage): string {
-    // A closed TCP socket has no address either.
-    let address = unmapIpv4(socket.remoteAddress ?? (socket.destroyed ? 'unknown' : UNIX_PEER));
+    let address = getPeer(socket);
     const forwarded = String(headers['x-forwarded-for'] ?? '').split(',');
-    while (this.isProxy(address)) {
+    while (this.#isProxy(address)) {
       const entry = stripPort(forwarded.pop()?.trim() ?? '');
       if (isIP(entry) === 0) break;
       address = unmapIpv4(entry);
@@ -36,7 +39,11 @@ export class ClientAddresses {
     return address;
   }
 
-  isProxy(address: string): boolean {
+  ignoresForwarding({ socket, headers }: IncomingMessage): boolean {
+    return headers['x-forwarded-for'] !== undefined && !this.#isProxy(getPeer(socket));
+  }
+
+  #isProxy(address: string): boolean {
     return address === UNIX_PEER ? this.#trustsUnixPeers : this.#proxies.check(address, getFamily(address));
   }
 }

@@ -1,7 +1,10 @@
 // Sorts requests into lanes with a share of time each, so that a flood of one kind does not hold up the others.
 import type { IncomingMessage } from 'node:http';
+import { type Access, isCaller } from './access.ts';
 import type { Limits } from './limits.ts';
 import { Pacer } from './pacer.ts';
+import { WRONG_TOKEN } from './sign-in/failures.ts';
+import { readBearerToken } from './tokens.ts';
 
 export type Lane = 'callers' | 'refusals' | 'probes' | 'webhooks' | 'pages';
 
@@ -15,11 +18,17 @@ export function createLanes({ callerTime, strangerTime }: Limits): Readonly<Reco
   };
 }
 
-/** The lane grants nothing: the router checks each request again when its turn has come. */
-export function selectLane(incoming: IncomingMessage, isCaller: (incoming: IncomingMessage) => boolean): Lane {
+/**
+ * The lane grants nothing: the router checks each request again when its turn has come. But a quick answer tells that a token is
+ * right, so a wrong one is logged here, before its client can leave.
+ */
+export function selectLane(access: Access, incoming: IncomingMessage): Lane {
   const [path = ''] = (incoming.url ?? '').split('?', 1);
   if (path === '/healthz' || path === '/readyz') return 'probes';
   if (path === '/webhook') return 'webhooks';
-  if (isCaller(incoming)) return 'callers';
-  return path.startsWith('/api/') || path === '/metrics' ? 'refusals' : 'pages';
+  const isData = path.startsWith('/api/') || path === '/metrics';
+  if (isCaller(access, incoming, { ignoresToken: !isData })) return 'callers';
+  if (!isData) return 'pages';
+  if (readBearerToken(incoming.headers.authorization) !== undefined) access.failures.report(incoming, WRONG_TOKEN);
+  return 'refusals';
 }

@@ -7,6 +7,9 @@ import type { TimeShare } from './limits.ts';
 /** Only a client that sends requests without waiting for the answers has more than one. */
 const MAX_WAITING_PER_CONNECTION = 8;
 
+/** Node.js accepts, parses and sends outside of the measured time. This is about what that costs for one request. */
+const OVERHEAD_MS = 0.25;
+
 export class Pacer {
   readonly #limit: TimeShare;
   readonly #waiting: { readonly socket: Socket; readonly start: () => void }[] = [];
@@ -59,7 +62,7 @@ export class Pacer {
     });
     // Node.js runs all pending promise callbacks between two immediates.
     setImmediate(() => {
-      this.#creditMs -= performance.now() - startedAtMs;
+      this.#creditMs -= performance.now() - startedAtMs + OVERHEAD_MS;
       this.#scheduleTurn();
     });
   }

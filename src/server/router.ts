@@ -41,7 +41,7 @@ export function createRouter(context: ServerContext, access: Access, options: Ro
     mountOidc(router, context, access, settings.oidc, options.identityProvider);
   router.use('/webhook', async (request, next) => {
     await next();
-    if (request.res.status === 401) failures.record(request);
+    if (request.res.status === 401) failures.count(request.env.incoming);
   });
   const checks = [requireCaller(access), limitBody(limits.bodyBytes), compress({ encoding: 'gzip' })] as const;
   router.use('/api/*', ...checks);

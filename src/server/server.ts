@@ -4,7 +4,7 @@ import { getRequestListener } from '@hono/node-server';
 import type { App } from '../app/app.ts';
 import { formatListenAddress } from '../core/spec/listen-address.ts';
 import type { Log } from '../core/status/log-entry.ts';
-import { type Access, findCaller } from './access.ts';
+import { type Access, isCaller } from './access.ts';
 import { ClientAddresses } from './client-address.ts';
 import { Connections } from './connections.ts';
 import type { ServerContext } from './context.ts';
@@ -55,15 +55,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const sessions = new Sessions(app, tokens, settings, log);
   const failures = new Failures(limits.failureRate, addresses, log);
   const access: Access = { settings, limits, tokens, sessions, addresses, failures, connections };
-  const isCaller = (incoming: IncomingMessage): boolean => {
-    try {
-      return findCaller(access, incoming) !== null;
-    } catch {
-      // The router meets the same failure to read a session, and reports it.
-      return false;
-    }
-  };
-  const streams = new Streams({ limits, isCaller, connections, stop, log, redact });
+  const streams = new Streams({ limits, isCaller: isCaller.bind(null, access), connections, stop, log, redact });
   const lanes = createLanes(limits);
   const waitForWebhookTurn = (incoming: IncomingMessage): Promise<boolean> => lanes.webhooks.waitForTurn(incoming);
   const { webhookSecret } = settings;
@@ -101,7 +93,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     outgoing.setTimeout(limits.stalledMs, () => {
       if (outgoing.writableLength > 0) incoming.socket.destroy();
     });
-    const lane = selectLane(incoming, isCaller);
+    const lane = selectLane(access, incoming);
     // To keep the connection, Node.js would read and discard the rest of a refused body, however large it is.
     if (lane !== 'callers' && mayHaveLargeBody(incoming, limits)) outgoing.shouldKeepAlive = false;
     // A flood of new connections must not close that of a caller who waits for a turn.

@@ -1,6 +1,7 @@
 // Tests how requests share the controller's thread.
 import type { IncomingMessage } from 'node:http';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import type { Access } from '../../src/server/access.ts';
 import { selectLane } from '../../src/server/lanes.ts';
 import { Pacer } from '../../src/server/pacer.ts';
 
@@ -40,9 +41,9 @@ it('keeps a flood within its share of the time', async () => {
     await nextTurn();
     vi.runOnlyPendingTimers();
   }
-  // The work is 100 ms, of which the burst covers 10.
-  expect(performance.now() - startedAtMs).toBeGreaterThan(850);
-  expect(performance.now() - startedAtMs).toBeLessThan(1_000);
+  // The work is 112.5 ms with its overhead, of which the burst covers 10.
+  expect(performance.now() - startedAtMs).toBeGreaterThan(950);
+  expect(performance.now() - startedAtMs).toBeLessThan(1_100);
 });
 
 it('closes a connection that sends requests without waiting for the answers', async () => {
@@ -52,8 +53,18 @@ it('closes a connection that sends requests without waiting for the answers', as
   expect(await send(9)).not.toContain(true);
 });
 
-it('gives callers, probes, webhooks and pages other lanes than refused requests', () => {
-  const select = (url: string, isCaller = false) => selectLane({ url } as IncomingMessage, () => isCaller);
-  const urls = ['/api/v1/stacks', '/readyz?full', '/webhook', '/'];
-  expect(new Set([...urls.map((url) => select(url)), select('/api/v1/stacks', true)]).size).toBe(5);
+it('gives callers, probes, webhooks and pages other lanes than refusals, and logs a wrong token before its turn', () => {
+  const report = vi.fn();
+  const access = {
+    tokens: { find: (header: string) => (header === 'Bearer right' ? {} : null) },
+    sessions: { find: () => null },
+    failures: { report },
+  } as unknown as Access;
+  const select = (url: string, token: string) =>
+    selectLane(access, { url, headers: { authorization: `Bearer ${token}` } } as IncomingMessage);
+  const others = ['/readyz?full', '/webhook', '/'];
+  const lanes = others.map((url) => select(url, 'wrong'));
+  expect(others.map((url) => select(url, 'right'))).toEqual(lanes);
+  expect(new Set([...lanes, select('/metrics', 'right'), select('/metrics', 'wrong')]).size).toBe(5);
+  expect(report).toHaveBeenCalledOnce();
 });

@@ -293,6 +293,13 @@ describe('failed sign-ins', () => {
     expect(JSON.stringify(server!.log)).not.toContain('a-wrong-token');
   });
 
+  it('cannot be hidden among requests without credentials, and fill the log only up to the rate', async () => {
+    server = await startTestServer(sim, { limits: { failureRate: { perSecond: 0.001, burst: 2 } } });
+    for (const token of [null, null, 'wrong-1', 'wrong-2', 'wrong-3']) await server.fetch('/metrics', { token });
+    expect(listFailures()).toHaveLength(2);
+    expect(await (await server.fetch('/session')).json()).toMatchObject({ isSignedIn: false });
+  });
+
   it.each([
     [[], '203.0.113.7', '127.0.0.1'],
     [['127.0.0.1'], '198.51.100.1, 203.0.113.7', '203.0.113.7'],

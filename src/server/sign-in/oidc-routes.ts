@@ -87,7 +87,7 @@ export function mountOidc(
     if (person === null) return openDashboard(request, pending.route, 'provider-failed');
     const role = findRole(person, oidc.members);
     if (role === null) {
-      failures.record(request, describeMissingRole(person));
+      failures.report(request.env.incoming, describeMissingRole(person));
       return openDashboard(request, pending.route, 'no-role');
     }
     const name = formatPerson(person);

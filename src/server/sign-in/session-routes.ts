@@ -1,10 +1,11 @@
 // `/session`: tells the dashboard who is signed in, exchanges a token for a cookie, and signs out.
 import { parseJsonMap } from '../../core/json.ts';
-import { type Access, findCaller, refuseCrossSite } from '../access.ts';
+import { type Access, refuseCrossSite } from '../access.ts';
 import type { Router } from '../context.ts';
 import { HttpError } from '../errors.ts';
 import { limitBody } from '../request-body.ts';
 import { createProof } from '../tokens.ts';
+import { WRONG_TOKEN } from './failures.ts';
 import type { SignInState } from './state.ts';
 
 export function mountSession(router: Router, access: Access): void {
@@ -13,7 +14,7 @@ export function mountSession(router: Router, access: Access): void {
 
   router.get('/session', (request) =>
     request.json({
-      isSignedIn: findCaller(access, request.env.incoming) !== null,
+      isSignedIn: sessions.find(request.env.incoming) !== null,
       acceptsTokens: settings.tokens.length > 0,
       provider: oidc ? { name: new URL(oidc.issuer).host, url: `${oidc.baseUrl}/oidc/start` } : null,
     } satisfies SignInState),
@@ -27,9 +28,10 @@ export function mountSession(router: Router, access: Access): void {
       throw new HttpError('USAGE', 'the body has no token', 'send a JSON object with the field `token`');
     const caller = tokens.findByValue(token);
     if (!caller) {
-      failures.record(request, 'the token is not valid');
+      failures.report(request.env.incoming, WRONG_TOKEN);
+      failures.count(request.env.incoming);
       // After a 401, a browser would forget the password of such a proxy.
-      throw new HttpError('FORBIDDEN', 'the token is not valid', "use one of the controller's tokens");
+      throw new HttpError('FORBIDDEN', WRONG_TOKEN, "use one of the controller's tokens");
     }
     const secure = settings.tls !== undefined || (request.req.header('Origin')?.startsWith('https:') ?? false);
     sessions.start(request, caller.name, { secure }, (cookie) => ({
