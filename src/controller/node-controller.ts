@@ -99,6 +99,7 @@ export class NodeController {
         void this.recovery.resumeRestores();
       }),
       this.monitor.watch((trigger) => this.resync.run(trigger)),
+      this.monitor.health.watch(),
       this.monitor.swarm.watch((trigger) => this.resync.run(trigger)),
       poll(deps.clock, IMAGE_CHECK_MS, stop, () => runDueImageChecks(this.scope)),
     );

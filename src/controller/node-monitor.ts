@@ -15,6 +15,7 @@ import { getEvaluatedStack, type StackEvaluation } from '../operations/resolve/e
 import { findInInventory } from '../state/inventory.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
 import type { FleetStatus } from './fleet-status.ts';
+import { HealthWatch } from './health-watch.ts';
 import type { NodeScope } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';
 import { SwarmMonitor } from './swarm-monitor.ts';
@@ -43,6 +44,7 @@ export interface NodeListener {
 
 export class NodeMonitor {
   readonly swarm: SwarmMonitor;
+  readonly health: HealthWatch;
   readonly #scope: NodeScope;
   readonly #fleetStatus: FleetStatus;
   readonly #listener: NodeListener;
@@ -63,7 +65,8 @@ export class NodeMonitor {
     this.#scope = scope;
     this.#fleetStatus = fleetStatus;
     this.#listener = listener;
-    this.swarm = new SwarmMonitor(scope);
+    this.health = new HealthWatch(scope, () => this.#outage !== null);
+    this.swarm = new SwarmMonitor(scope, (stack) => this.health.noteChange(stack));
     this.#hasAnswered = scope.isOnlyNode;
   }
 
@@ -90,6 +93,7 @@ export class NodeMonitor {
           if (container && NAMESPACE_EVENTS.has(eventType))
             for (const dependent of this.#listNamespaceDependents(container)) queue.hint(dependent, 'engine');
           const stack = formatStackId(project, node);
+          if (project !== '' && container) this.health.noteEvent(stack, container);
           if (project !== '' && revision.isManaged(stack)) queue.hint(stack, 'engine');
           else if (project === '' && RESYNC_EVENTS.test(eventType)) void this.#resyncAfterBurst(resync, eventType);
         },

@@ -1,24 +1,17 @@
 // Heals what can be healed while a stack's deploy has failed or some of its containers are deliberately stopped.
-import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import { formatChange } from '../core/plan/format.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
-import { getStopKey, listStopTimes } from '../core/status/stop-grace.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
+import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
 import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
-
-/** The services whose containers are within `healStoppedAfter`, and when the first of those periods ends. */
-export interface Grace {
-  readonly services: ReadonlySet<string>;
-  readonly untilMs: number;
-}
 
 export class PartialHealer {
   readonly #scope: ControllerScope;
@@ -31,26 +24,9 @@ export class PartialHealer {
 
   /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */
   trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Grace | null {
-    const { store, state, clock } = this.#scope.deps;
-    const applied = store.applied(name);
-    const graceMs = (this.#findSettings(name) ?? stack).healStoppedAfterMs;
-    if (!applied || graceMs === 0) return null;
-    const nowMs = clock.nowMs();
-    const servers = listProjectContainers(index, applied.project).filter(
-      ({ service }) => applied.roles[service] === 'running',
-    );
-    const known = state.stack.stopTimes.get(name) ?? {};
-    const times = listStopTimes(servers, known, nowMs);
-    if (JSON.stringify(times) !== JSON.stringify(known)) state.stack.stopTimes.put(name, times);
-    const waiting = servers.flatMap((container) => {
-      const untilMs = (times[getStopKey(container)] ?? Number.NEGATIVE_INFINITY) + graceMs;
-      return untilMs > nowMs ? [{ service: container.service, untilMs }] : [];
-    });
-    if (waiting.length === 0) return null;
-    return {
-      services: new Set(waiting.map(({ service }) => service)),
-      untilMs: Math.min(...waiting.map(({ untilMs }) => untilMs)),
-    };
+    const { deps } = this.#scope;
+    const applied = deps.store.applied(name);
+    return applied && trackStops(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
   }
 
   /** Heals the services that are neither `excluded` nor in their grace period. */

@@ -7,6 +7,7 @@ import { isRejectionReason } from '../core/status/rejection.ts';
 import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { readHealthRecord } from '../operations/reconcile/health-record.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
 import type { ControllerScope } from './scope.ts';
@@ -78,6 +79,9 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return isLocked(deps, stack)
       ? { stack, kind: 'locked', reason, message: 'another process is working on the stack' }
       : { stack, kind: 'failed', reason, message };
+  const healthy = deps.store.conditions(stack).find(({ type }) => type === 'Healthy');
+  if (healthy?.status === 'False' && readHealthRecord(deps, stack).outage)
+    return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = deps.store.runs({ stack, outcome: 'failed', limit: 1 });
   if (run && run.startedAtMs >= startedAtMs)

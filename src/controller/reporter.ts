@@ -50,15 +50,22 @@ export class Reporter {
 
   /**
    * Stores the stack's conditions, and returns when to reconcile it again. Without an evaluation they describe
-   * `commit`, which defaults to the newest one.
+   * `commit`, which defaults to the newest one. With `heal`, the result is that of the applied revision's heal.
    */
-  updateStatus(name: string, evaluated: EvaluatedStack | null, outcome: Outcome, commit?: string): ReconcileResult {
+  updateStatus(
+    name: string,
+    evaluated: EvaluatedStack | null,
+    outcome: Outcome,
+    commit?: string,
+    heal?: Outcome,
+  ): ReconcileResult {
     const { deps, revision, queue } = this.#options;
     const { requeue, event } = updateStackStatus(deps, name, {
       evaluated,
       newest: commit ?? revision.commit,
       verified: revision.verified,
       outcome,
+      heal,
       failures: queue.failures(name),
     });
     if (event) this.logEvent(event);

@@ -98,7 +98,7 @@ export class Resync {
     const { deps, ctx, revision, queue, headStart, node } = this.#scope;
     const { monitor, recovery, pruner, isRecovering, onEvaluated } = this.#parts;
     const { snapshot } = revision;
-    if (!snapshot) return;
+    if (!snapshot) return monitor.health.checkSoon();
     const pass = this.#dispatcher.beginPass(snapshot, trigger);
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
@@ -107,6 +107,7 @@ export class Resync {
       const names = revision.listManagedStacks(node);
       // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
       index = assumeEmptyEngine(await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name))));
+      monitor.health.judgeAll(index);
       if (!index.observed.engineFault) await stopReplacedCopies(ctx, index, this.#scope.abort);
       await recovery.start();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);

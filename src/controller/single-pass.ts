@@ -49,6 +49,8 @@ export class SinglePass {
     // The other nodes have not waited for those that were slow to answer.
     await Promise.all(nodes.all.map((node) => node.waitWhileReachable(node.idle())));
     if (nodes.all.length > 1 && this.#listReachable().some((node) => !prompt.includes(node))) await this.#runDueWork();
+    const checks = this.#listReachable().map((node) => node.waitWhileReachable(node.monitor.health.checkOnce()));
+    await this.#runStep(async () => void (await Promise.all(checks)));
   }
 
   async #runDueWork(): Promise<void> {

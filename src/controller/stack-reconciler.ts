@@ -17,6 +17,7 @@ import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
+import { updateHealth } from '../operations/reconcile/update-health.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
@@ -52,6 +53,8 @@ interface Reconcile {
   readonly snapshot: FleetSnapshot;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
+  /** Set while the applied revision is healed in place of a blocked one, which the status must go on describing. */
+  readonly blockage?: Blockage;
 }
 
 /** Why the desired revision is not deployed. */
@@ -190,15 +193,31 @@ export class StackReconciler {
   ): Promise<ReconcileResult> {
     const { ctx, revision, queue, reporter } = this.#scope;
     const { name, trigger, commit } = run;
-    const drifted = await ctx.revisions.evaluateAppliedDrift(name, index);
-    const healed =
-      drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
+    const blockage = { evaluated, outcome, commit };
+    // A heal that failed is repeated after its backoff, unless it is itself what is blocked.
+    const retriesHeal = !queue.isEarly(name) && !(evaluated && isAtAppliedState(evaluated));
+    const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
+    const mayHeal = drifted && !revision.findHold(drifted.stack, run.restoring);
+    const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
     if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
     // A delayed heal has its own timer, so that it neither ends the backoff nor waits for it.
     if (healed.kind === 'after') queue.hintAfter(name, healed.ms, 'schedule');
-    if (result.kind === 'backoff') this.#blockages.set(name, { evaluated, outcome, commit });
+    if (result.kind === 'backoff' || healed.kind === 'backoff') this.#blockages.set(name, blockage);
     return healed.kind === 'backoff' ? healed : result;
+  }
+
+  #report(
+    { name, blockage }: Reconcile,
+    evaluated: EvaluatedStack | null,
+    outcome: Outcome,
+    commit?: string,
+  ): ReconcileResult {
+    const { deps, reporter } = this.#scope;
+    if (!blockage) return reporter.updateStatus(name, evaluated, outcome, commit);
+    if (evaluated) updateHealth(deps, name, evaluated.index);
+    if (outcome.kind === 'failed') reporter.logError(name, `cannot heal drift: ${outcome.fault.message}`);
+    return reporter.updateStatus(name, blockage.evaluated, blockage.outcome, blockage.commit, outcome);
   }
 
   async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
@@ -213,18 +232,19 @@ export class StackReconciler {
     const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker);
     const decision = decide(facts, CONTROLLER_POLICY);
     const grace = this.#partialHealer.trackStops(evaluated);
-    if (decision.kind === 'skip') return reporter.updateStatus(name, evaluated, decision.outcome);
+    if (decision.kind === 'skip') return this.#report(run, evaluated, decision.outcome);
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
     if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
+    if (decision.kind === 'wait' && run.blockage) return this.#report(run, evaluated, decision.outcome);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
     const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring });
     // The resync that follows the request deploys the stack.
-    if (blocked) return reporter.updateStatus(name, evaluated, { kind: 'held', reason: blocked.reason });
+    if (blocked) return this.#report(run, evaluated, { kind: 'held', reason: blocked.reason });
     // An interrupted heal may itself have stopped the containers.
     if (decision.kind === 'heal' && !facts.isRevert && grace && evaluated.attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(evaluated, [], run.trigger);
       const { changes } = facts;
-      return reporter.updateStatus(name, evaluated, {
+      return this.#report(run, evaluated, {
         kind: 'drift-found',
         policy: 'heal',
         changes,
@@ -232,7 +252,7 @@ export class StackReconciler {
         stopped: [...grace.services],
       });
     }
-    reporter.updateStatus(name, evaluated, { kind: 'progressing' });
+    this.#report(run, evaluated, { kind: 'progressing' });
     // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
     // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
     if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
@@ -241,7 +261,7 @@ export class StackReconciler {
     });
     // Check the holds again just before the lease is taken, because a restore may have started.
     const hold = revision.findHold(stack);
-    if (hold) return reporter.updateStatus(name, evaluated, getHoldOutcome(hold));
+    if (hold) return this.#report(run, evaluated, getHoldOutcome(hold));
     const fault = await this.#deploy(run, evaluated, interrupted);
     return this.#finish(run, evaluated, { ...facts, hold: revision.findHold(stack) }, fault);
   }
@@ -285,19 +305,19 @@ export class StackReconciler {
     facts: StackFacts,
     fault: Fault | null,
   ): Promise<ReconcileResult> {
-    const { deps, ctx, queue, reporter } = this.#scope;
+    const { deps, ctx, queue } = this.#scope;
     const { name } = run;
     const { outcome, rollBack, healApplied, healTimes } = conclude(facts, fault, CONTROLLER_POLICY);
     if (outcome === null) return DONE;
     // Unless a hold superseded the deploy, the status describes the newer commit.
-    if (fault?.code === 'CANCELLED') return reporter.updateStatus(name, facts.hold ? evaluated : null, outcome);
+    if (fault?.code === 'CANCELLED') return this.#report(run, facts.hold ? evaluated : null, outcome);
     // The outcome is reported even if the engine cannot be observed now.
     const current = await observeAgain(ctx, evaluated).catch(() => null);
     if (fault && rollBack && (await recordAutomaticRollback(ctx, current ?? evaluated, fault)))
       queue.add(name, 'rollback');
     else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
     if (healTimes) deps.state.stack.healTimes.put(name, healTimes);
-    const result = reporter.updateStatus(name, current, outcome, run.commit);
+    const result = this.#report(run, current, outcome, run.commit);
     if (result.kind === 'backoff' && current)
       this.#blockages.set(name, { evaluated: current, outcome, commit: run.commit });
     if (fault === null && !evaluated.applied) this.#parts.onInstalled(name);

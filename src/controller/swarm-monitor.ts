@@ -16,6 +16,7 @@ const STREAM_LIFETIME_MS = 5 * 60_000;
 
 export class SwarmMonitor {
   readonly #scope: NodeScope;
+  readonly #onChange: (stack: string) => void;
   /** The fault that the status of the Swarm stacks shows. */
   #outage: Fault | null = null;
   #announced: string | null = null;
@@ -26,8 +27,9 @@ export class SwarmMonitor {
   /** Ends the wait for the next poll. */
   #wait = new AbortController();
 
-  constructor(scope: NodeScope) {
+  constructor(scope: NodeScope, onChange: (stack: string) => void) {
     this.#scope = scope;
+    this.#onChange = onChange;
   }
 
   get hasOutage(): boolean {
@@ -91,7 +93,9 @@ export class SwarmMonitor {
       this.#stacks = now;
       for (const namespace of new Set([...before.keys(), ...now.keys()])) {
         const stack = formatStackId(namespace, node);
-        if (before.get(namespace) !== now.get(namespace) && revision.isManaged(stack)) queue.hint(stack, 'swarm');
+        if (before.get(namespace) === now.get(namespace)) continue;
+        this.#onChange(stack);
+        if (revision.isManaged(stack)) queue.hint(stack, 'swarm');
       }
       return true;
     } catch (error) {

@@ -20,6 +20,7 @@ const KEYS = {
     builtImages: 'built-images/',
     healTimes: 'heals/',
     keptSecrets: 'kept-secrets/',
+    health: 'health/',
     createdContainers: 'created/',
     stopTimes: 'stopped-at/',
     resolveMetadata: 'secrets/',
@@ -210,7 +211,7 @@ describe('clearStack', () => {
     store.putWritten('shop', { 'a.conf': 'line' });
     state.clearStack('shop', occasion);
     const deleted = keys.filter((key) => store.value(key) === undefined);
-    expect(deleted.sort()).toEqual([...NESTED, ...prefixes].map((prefix) => toKey(prefix, 'shop')).sort());
+    expect(deleted.sort()).toEqual([...NESTED, 'health/', ...prefixes].map((prefix) => toKey(prefix, 'shop')).sort());
     expect(store.written('shop')).toEqual({});
   });
 });

@@ -14,6 +14,7 @@ import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operati
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
+import { updateHealth } from '../../operations/reconcile/update-health.ts';
 import { updateStackStatus } from '../../operations/reconcile/update-status.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
@@ -123,7 +124,10 @@ export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): vo
   const verified = getRevisionVerification(ctx.deps, view.rejection, newest);
   deleteUndeclaredStatus(ctx.deps, view.snapshot.fleet);
   for (const evaluation of view.evaluations)
-    if (evaluation.kind === 'invalid' || (evaluation.kind === 'refused' && evaluation.stack !== null))
+    if (evaluation.kind === 'invalid' || (evaluation.kind === 'refused' && evaluation.stack !== null)) {
+      const { name } = evaluation;
+      const index = ctx.nodeNames.includes(getNodeName(name)) && ctx.forStack(name).observer.latest;
+      if (index) updateHealth(ctx.deps, name, index);
       updateStackStatus(ctx.deps, evaluation.name, {
         evaluated: getEvaluatedStack(evaluation),
         newest,
@@ -131,6 +135,7 @@ export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): vo
         outcome: getBlockedOutcome(evaluation),
         failures: 0,
       });
+    }
 }
 
 /** Stores the status that follows from a deploy's result. */

@@ -10,6 +10,7 @@ import { type BackupStatus, getBackupStatus } from '../../operations/backup/back
 import type { OperationContext } from '../../operations/context.ts';
 import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
+import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { findInInventory } from '../../state/inventory.ts';
@@ -35,6 +36,8 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   /** The tracked files that the stack's services have changed. */
   readonly serviceFiles?: readonly ServiceFile[];
   readonly lastRun: RunRecord | null;
+  /** What a failing health check printed when the controller saw the outage begin, redacted. */
+  readonly healthCheck?: string;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
   readonly swarm?: SwarmStatus;
 }
@@ -76,6 +79,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     await requireStack(ctx, name);
     return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
   }
+  const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck;
   return {
     ...identifyStack(name),
     conditions: summary.conditions,
@@ -86,6 +90,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...withUpdates(summary.availableUpdates),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
+    ...(healthCheck === undefined ? {} : { healthCheck }),
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
     ...live,

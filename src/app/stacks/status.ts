@@ -97,7 +97,7 @@ export function withLiveState(
 ): readonly Condition[] {
   const failure = unrestored.get(stack);
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
-  if (!failure && !(isReady && isQuiescedByBackup(ctx, stack))) return previous;
+  if (!failure && !(isReady && isQuiescedByBackup(ctx, stack))) return isReady ? withOutage(previous) : previous;
   const { conditions } = computeStatus({
     nowMs: failure?.atMs ?? ctx.deps.clock.nowMs(),
     previous,
@@ -118,5 +118,14 @@ export function withLiveState(
     type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
   return conditions.map((computed) =>
     isOverridden(computed) ? computed : (previous.find(({ type }) => type === computed.type) ?? computed),
+  );
+}
+
+/** No reconcile follows an outage if git does not declare the stack, or if no revision can be read. */
+function withOutage(conditions: readonly Condition[]): readonly Condition[] {
+  const unhealthy = conditions.find(({ type, status }) => type === 'Healthy' && status === 'False');
+  if (!unhealthy) return conditions;
+  return conditions.map((condition) =>
+    condition.type === 'Ready' ? { ...unhealthy, type: 'Ready', revision: condition.revision } : condition,
   );
 }

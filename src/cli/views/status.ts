@@ -10,11 +10,19 @@ import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
+import { formatHealthCheck } from './fault.ts';
 import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
 
 const findCondition = (status: StackSummary, type: ConditionType): Condition | undefined =>
   status.conditions.find((condition) => condition.type === type);
+
+/** Returns the message of a service that is down, if Ready is about something else. */
+function describeOutage(status: StackSummary): string {
+  const healthy = findCondition(status, 'Healthy');
+  const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped';
+  return isDown && healthy.reason !== findCondition(status, 'Ready')?.reason ? healthy.message : '';
+}
 
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
@@ -37,7 +45,7 @@ export function formatStatuses(
       findCondition(status, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
       ...(hasBackups ? [status.backup?.state ?? (status.hasData ? 'never' : '-')] : []),
-      ready?.message ?? '',
+      [describeOutage(status), ready?.message].filter(Boolean).join('; '),
     ];
   });
   const table = formatTable(
@@ -121,9 +129,11 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       'last run',
       `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(lastRun.message)}` : ''}`,
     ]);
+  const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
+    ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
   ].join('\n');
 }
 

@@ -1,28 +1,27 @@
 // Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
-import { waitAtMost } from '../../core/async/race.ts';
 import { getErrorMessage } from '../../core/fault.ts';
-import { clear, type Draft, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
-import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
+import { clear, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
+import { type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
 import { plural } from '../../core/plural.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { StackEvent } from '../../core/status/event.ts';
-import { shortenRevision } from '../../core/status/format-condition.ts';
 import { createNotification } from '../../operations/notify/create-notification.ts';
 import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
+import type { State } from '../../state/state.ts';
 import type { Nodes } from '../nodes.ts';
 import type { ControllerScope } from '../scope.ts';
+import { addCauses } from './add-causes.ts';
 import type { Observation } from './observation.ts';
 import { observeBackups, observeReplicas } from './observe-backups.ts';
 import { observeFleet } from './observe-fleet.ts';
 import { RequestObserver } from './observe-requests.ts';
-import { observeEvents, observeRemovals, observeStacks } from './observe-stacks.ts';
+import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
 
 /** More than the event log holds, so that a round never sees a state whose events it has not read. */
 const MAX_EVENTS = 20_000;
 /** Evaluating a cron schedule is slow, so the stacks take turns. */
 const BACKUPS_PER_ROUND = 20;
 const BACKUP_EVENTS = new Set(['BackupFailed', 'BackedUp', 'DrillFailed', 'DrillPartial', 'Drilled']);
-const COMMIT_TIMEOUT_MS = 2_000;
 /** A database may be locked for a moment. */
 const UNREADABLE_DELAY_MS = 30_000;
 
@@ -52,6 +51,7 @@ export class Collector {
     this.#scope = scope;
     this.#channels = channels;
     this.#options = options;
+    moveHealthProblems(state);
     this.#problems = new Map(state.notify.problems.entries());
     this.#cursor = state.notify.cursor.get()?.seq ?? 0;
     this.#watchedSinceMs = options.isSinglePass ? 0 : clock.nowMs();
@@ -74,10 +74,9 @@ export class Collector {
       watchedSinceMs: this.#watchedSinceMs,
     });
     if (events.length + changed.size + dispatches.length + finishedRequests.length === 0) return;
-    const subjects = await this.#readSubjects(dispatches);
-    const messages = dispatches.map(({ draft, to, ...problem }) => ({
+    const messages = (await addCauses(this.#scope, dispatches)).map(({ draft, to, ...problem }) => ({
       to,
-      entry: { ...problem, notification: createNotification(deps, addCommit(draft, subjects)) },
+      entry: { ...problem, notification: createNotification(deps, draft) },
     }));
     const seq = events.at(-1)?.seq ?? this.#cursor;
     const overflows = deps.state.updateNotify((scope) => {
@@ -109,6 +108,7 @@ export class Collector {
     const observation: Observation = { scope: this.#scope, problems: this.#problems, events, findings, notices: [] };
     observeEvents(observation);
     this.#observePart('stacks', findings, () => observeStacks(observation));
+    this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     this.#observePart('backups', findings, () => observeBackups(observation, this.#selectBackupStacks(events)));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
@@ -148,20 +148,15 @@ export class Collector {
     // The records of backups outlive their stack.
     return new Set([...turns, ...named].filter((stack) => !isPseudoStack(stack) && store.applied(stack) !== null));
   }
-
-  /** A commit that cannot be read in time is named without its subject. */
-  async #readSubjects(dispatches: readonly Dispatch[]): Promise<ReadonlyMap<string, string>> {
-    const { source, clock } = this.#scope.deps;
-    const subjects = new Map<string, string>();
-    const revisions = new Set(dispatches.flatMap(({ draft }) => draft.revision ?? []));
-    const read = async (id: string): Promise<void> => void subjects.set(id, (await source.commit(id)).subject);
-    if (revisions.size > 0) await waitAtMost(clock, COMMIT_TIMEOUT_MS, Promise.allSettled([...revisions].map(read)));
-    return subjects;
-  }
 }
 
-function addCommit(draft: Draft, subjects: ReadonlyMap<string, string>): Draft {
-  const subject = subjects.get(draft.revision ?? '');
-  if (draft.revision === undefined || subject === undefined) return draft;
-  return { ...draft, message: `${draft.message}\ncommit ${shortenRevision(draft.revision)}: ${subject}`.trim() };
+/** An earlier release kept the outage of a stack under the key of its deploys. Left there, it would be sent again. */
+function moveHealthProblems(state: State): void {
+  for (const [key, problem] of state.notify.problems.entries()) {
+    if (problem.topic !== 'health' || key !== toProblemKey('stack', problem.stack ?? '')) continue;
+    state.updateNotify(({ problems }) => {
+      problems.put(toProblemKey('services', problem.stack ?? ''), problem);
+      problems.delete(key);
+    });
+  }
 }

@@ -1,6 +1,8 @@
 // Finds the deploys and the problems of single stacks.
+import type { FaultCode } from '../../core/fault.ts';
 import { clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import {
+  type Activity,
   describeStack,
   EVENT_DELAY_MS,
   findCondition,
@@ -11,6 +13,7 @@ import {
 } from '../../core/notify/stack-findings.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { ControllerScope } from '../scope.ts';
@@ -18,18 +21,47 @@ import type { Observation } from './observation.ts';
 
 export function observeStacks({ scope, problems, findings }: Observation): void {
   const { deps } = scope;
+  const records = deps.state.stack.health.entries();
+  const nowMs = deps.clock.nowMs();
   for (const [stack, conditions] of deps.store.allConditions()) {
-    if (isPseudoStack(stack) || mayBeFleetError(scope, stack, conditions)) continue;
-    const failingSinceMs = problems.get(toProblemKey('stack', stack))?.sinceMs;
-    const facts: StackFacts = { stack, conditions, failingSinceMs, readActivity: () => readActivity(deps, stack) };
+    if (isPseudoStack(stack)) continue;
+    const health = records.get(stack) ?? {};
+    const facts: StackFacts = {
+      stack,
+      conditions,
+      health,
+      nowMs,
+      readActivity: () => readActivity(deps, stack, conditions),
+    };
     for (const [kind, find] of [
       ['stack', findStackFinding],
       ['services', findServicesFinding],
       ['drift', findDriftFinding],
     ] as const) {
+      if (kind === 'stack' && mayBeFleetError(scope, stack, conditions)) continue;
       const key = toProblemKey(kind, stack);
       const finding = find(facts, problems.get(key));
       if (finding) findings.set(key, finding);
+    }
+  }
+}
+
+/** A stack whose registry cannot be read gets no image updates, although it is Ready. */
+export function observeImageChecks({ scope, problems, findings }: Observation): void {
+  const checks = scope.deps.state.stack.imageChecks.entries();
+  for (const stack of new Set([...checks.keys(), ...listSubjects(problems, 'images')])) {
+    const key = toProblemKey('images', stack);
+    const check = checks.get(stack);
+    if (check && check.failing.length > 0) {
+      const message = check.error ?? `cannot check ${check.failing.join(', ')}`;
+      const content = { ...describeStack(stack, 'the registry check fails'), reason: 'ImageCheckFailed', message };
+      findings.set(key, failing({ ...content, level: 'error', topic: 'images' }));
+    } else if (problems.has(key)) {
+      const summary = check ? 'the registry can be read again' : 'the registry is no longer checked';
+      findings.set(
+        key,
+        clear({ ...describeStack(stack, summary), topic: 'images', reason: 'ImageCheckRecovered', message: '' }),
+      );
     }
   }
 }
@@ -42,19 +74,30 @@ function mayBeFleetError({ revision }: ControllerScope, stack: string, condition
   return ready.revision !== revision.commit || diagnostics.some(({ code }) => code === 'FLEET_INVALID');
 }
 
-function readActivity({ store, state }: Dependencies, stack: string): ReturnType<StackFacts['readActivity']> {
+function readActivity({ store, state }: Dependencies, stack: string, conditions: readonly Condition[]): Activity {
   const applied = store.applied(stack);
-  if (!applied) return 'deploy';
-  if (state.stack.rollbacks.get(stack)) return 'rollback';
   const attempt = store.attempt(stack);
-  if (!attempt) return 'idle';
-  return attempt.digest === applied.desired.digest && !attempt.imageUpdates ? 'repair' : 'deploy';
+  const isRunning = attempt?.lastFault === null;
+  const reason = findCondition(conditions, 'Ready')?.reason;
+  if (!applied) return { kind: 'deploy', isRunning };
+  // A hook that could not restore its replica counts has left the applied version down.
+  if (reason === 'RestoreFailed') return { kind: 'repair', isRunning: false };
+  const isHeal = attempt?.operation === 'heal';
+  // Ready may be about a newer commit that is blocked, and then says nothing about the heal.
+  if (isHeal && (isRunning || FAULT_REASONS[attempt.lastFault?.code as FaultCode] === reason))
+    return { kind: 'repair', isRunning };
+  if (state.stack.rollbacks.get(stack)) return { kind: 'rollback', isRunning };
+  return { kind: attempt && !isHeal ? 'deploy' : 'idle', isRunning };
 }
 
 export function observeEvents({ scope, problems, events, findings, notices }: Observation): void {
   for (const { stack, reason, message, revision } of events) {
     const describe = (summary: string) => ({ ...describeStack(stack, summary, revision), reason, message });
-    const keys = [toProblemKey('stack', stack), toProblemKey('uninstall', stack)] as const;
+    const keys = [
+      toProblemKey('stack', stack),
+      toProblemKey('uninstall', stack),
+      toProblemKey('services', stack),
+    ] as const;
     if (reason === 'Deployed' || reason === 'Uninstalled') {
       const summary = reason === 'Deployed' ? 'deployed' : 'removed';
       notices.push({ content: { ...describe(summary), level: 'info', topic: 'deploy' }, coveredBy: keys });

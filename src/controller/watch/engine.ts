@@ -6,7 +6,7 @@ import type { ContainerEngine } from '../../ports/container-engine.ts';
 
 export interface EngineListener {
   /** For a network, volume or image event, `project` is '' and `container` is null. */
-  readonly onEvent: (project: string, eventType: string, container: Pick<EngineEvent, 'id' | 'names'> | null) => void;
+  readonly onEvent: (project: string, eventType: string, container: EngineEvent | null) => void;
   readonly onDisconnect: (error: unknown) => void;
   readonly onConnect: () => void;
 }

@@ -15,6 +15,9 @@ const SAFE_CAUSES: ReadonlySet<Cause> = new Set([
   'container-missing',
 ]);
 
+/** Whether the change only brings back what was there. */
+export const isSafeRepair = ({ cause }: Change): boolean => SAFE_CAUSES.has(cause);
+
 export interface SafeRepairInput {
   readonly desired: Desired;
   readonly applied: Applied | null;
@@ -38,7 +41,7 @@ export function selectSafeRepairs({ desired, applied, changes, excluded, mayCrea
     // Every repair on Swarm sends the whole spec, so it needs the same care as a new container.
     const isSafe = desired.swarm
       ? change.repair !== 'refuse' && change.cause !== 'update-paused' && mayCreate(service)
-      : SAFE_CAUSES.has(change.cause);
+      : isSafeRepair(change);
     if (!isSafe) return false;
     if ([service.name, ...service.parents].some((name) => excluded.has(name) || replaced.has(name))) return false;
     return change.repair !== 'create' || mayCreate(service);

@@ -1,4 +1,5 @@
 // A message about a change of state, in the form that every kind of receiver gets.
+import type { CommitSummary } from '../state/revision.ts';
 
 export type NotificationLevel = 'info' | 'warning' | 'error';
 
@@ -27,6 +28,8 @@ export interface Notification {
   readonly request?: string;
   /** The full commit ID. */
   readonly revision?: string;
+  /** The last commit up to `revision` that changed the stack. */
+  readonly commit?: CommitSummary;
   /** The subject's page in the dashboard. It comes from the settings, and is the only text that becomes a link. */
   readonly url?: string;
 }

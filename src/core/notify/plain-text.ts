@@ -23,11 +23,13 @@ export const formatTitle = ({ title }: Notification): string => truncate(oneLine
 
 /** Returns the message, shortened to fit `limit` together with a last line for the reason, node and commit. */
 export function formatDetails(
-  { message, reason, node, revision }: Notification,
+  { message, reason, node, revision, commit }: Notification,
   limit: number,
   sizeOf = (part: string): number => part.length,
 ): string {
-  const facts = [reason, node && `node ${node}`, revision && `commit ${revision.slice(0, 12)}`].filter(Boolean);
+  const facts = [reason, node && `node ${node}`, revision && `commit ${(commit?.id ?? revision).slice(0, 12)}`].filter(
+    Boolean,
+  );
   const footer = `\n\n${truncate(oneLine(facts.join(' · ')), MAX_TITLE_LENGTH, sizeOf)}`;
   const lines = message.trim().replaceAll('\t', '  ').split(/\r?\n/);
   const text = truncate(lines.map(escapeInvisible).join('\n'), limit - sizeOf(footer), sizeOf);

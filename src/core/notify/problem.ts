@@ -52,6 +52,7 @@ export type ProblemKind =
   | 'stack'
   | 'services'
   | 'drift'
+  | 'images'
   | 'uninstall'
   | 'backup'
   | 'drill'

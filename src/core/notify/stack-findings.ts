@@ -2,12 +2,12 @@
 
 import { getNodeName } from '../state/stack-id.ts';
 import type { Condition, ConditionType, Reason } from '../status/condition.ts';
+import { hasLoopedRecently } from '../status/crashes.ts';
+import { type HealthRecord, OUTAGE_DELAY_MS } from '../status/judge-health.ts';
 import { REJECTION_REASONS } from '../status/rejection.ts';
 import { isFailure } from '../status/status-events.ts';
 import { clear, type Finding, failing, type Problem } from './problem.ts';
 
-/** A container that is restarted at once is no news. */
-const HEALTH_DELAY_MS = 10_000;
 const DRIFT_DELAY_MS = 30_000;
 /** How long a failure waits for its rollback, so that one message reports both. */
 const ROLLBACK_DELAY_MS = 60_000;
@@ -19,18 +19,20 @@ export const OUTAGE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineCh
 const SHARED_REASONS: readonly Reason[] = [...OUTAGE_REASONS, 'PruneGuarded', ...REJECTION_REASONS];
 const INVALID_REASONS: readonly Reason[] = ['InvalidSpec', 'RenderFailed', 'DependencyCycle'];
 const HEALTH_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'SettleTimeout'];
-/** These failures come before any container is changed. */
-const UNAPPLIED_REASONS: readonly Reason[] = ['ImageMissing', 'BuildFailed', 'VolumeChanged'];
-/** Ready describes a change that waits, so only Healthy shows the state of the running services. */
-const WAITING_REASONS: readonly Reason[] = ['OutsideWindow', 'DependencyNotReady', 'Held'];
 
 export interface StackFacts {
   readonly stack: string;
   readonly conditions: readonly Condition[];
-  /** When the stack's open problem began. */
-  readonly failingSinceMs: number | undefined;
+  readonly health: HealthRecord;
+  readonly nowMs: number;
   /** What Windlass last tried to do: nothing, repair the deployed revision, deploy another, or roll back. */
-  readonly readActivity: () => 'idle' | 'repair' | 'deploy' | 'rollback';
+  readonly readActivity: () => Activity;
+}
+
+export interface Activity {
+  readonly kind: 'idle' | 'repair' | 'deploy' | 'rollback';
+  /** Whether that is still under way, so that a failure in Ready is an earlier one. */
+  readonly isRunning: boolean;
 }
 
 export const findCondition = (conditions: readonly Condition[], type: ConditionType): Condition | undefined =>
@@ -43,64 +45,71 @@ export const describeStack = (stack: string, summary: string, revision = '') => 
   ...(revision === '' ? {} : { revision }),
 });
 
-/** Failed deploys and failing services are one problem, because each usually brings the other. */
-export function findStackFinding(facts: StackFacts, open: Problem | undefined): Finding | null {
-  const { stack, conditions } = facts;
+/** The problem of a change that does not get through. The services that it breaks are a part of it. */
+export function findStackFinding(
+  { stack, conditions, readActivity }: StackFacts,
+  open: Problem | undefined,
+): Finding | null {
   const ready = findCondition(conditions, 'Ready');
-  if (!ready) return null;
-  if (isFailure(ready)) return SHARED_REASONS.includes(ready.reason) ? null : describeFailure(facts, ready);
-  const healthy = WAITING_REASONS.includes(ready.reason) ? findCondition(conditions, 'Healthy') : undefined;
-  if (healthy?.status === 'False') return describeUnhealthy(stack, healthy);
-  if (!open) return null;
-  const isHealth = open.topic === 'health';
-  const recovered = ready.status === 'True' ? ready : isHealth && healthy?.status === 'True' ? healthy : null;
-  if (!recovered) return null;
-  const { message, revision } = recovered;
-  return clear(
-    { ...describeStack(stack, 'recovered', revision), topic: open.topic, reason: 'Recovered', message },
-    isHealth ? HEALTH_DELAY_MS : EVENT_DELAY_MS,
-  );
+  if (ready?.status === 'True' && open) return describeRecovery(stack, 'recovered', ready, open, EVENT_DELAY_MS);
+  if (!ready || !isFailure(ready) || SHARED_REASONS.includes(ready.reason)) return null;
+  if (ready.reason === 'RolledBack') return describeFailure(stack, 'rolled back', ready);
+  if (INVALID_REASONS.includes(ready.reason)) return describeFailure(stack, 'invalid configuration', ready);
+  const { kind, isRunning } = readActivity();
+  if (kind === 'repair' || ((kind === 'idle' || isRunning) && HEALTH_REASONS.includes(ready.reason))) return null;
+  // For a moment after a repair has succeeded, Ready still shows its last failure.
+  const delayMs = kind === 'rollback' ? ROLLBACK_DELAY_MS : kind === 'idle' ? EVENT_DELAY_MS : 0;
+  return describeFailure(stack, 'deploy failed', ready, delayMs);
 }
 
-function describeFailure({ stack, readActivity }: StackFacts, ready: Condition): Finding {
-  const { reason, message, revision } = ready;
-  const describe = (summary: string, delayMs = 0): Finding =>
-    failing({ ...describeStack(stack, summary, revision), level: 'error', topic: 'deploy', reason, message }, delayMs);
-  if (reason === 'RolledBack') return describe('rolled back');
-  if (INVALID_REASONS.includes(reason)) return describe('invalid configuration');
-  const activity = readActivity();
-  if (activity === 'rollback') return describe('deploy failed', ROLLBACK_DELAY_MS);
-  if (activity !== 'deploy' && HEALTH_REASONS.includes(reason)) return describeUnhealthy(stack, ready);
-  return describe(activity === 'repair' ? 'repair failed' : 'deploy failed');
-}
-
-const describeUnhealthy = (stack: string, { reason, message, revision }: Condition): Finding =>
-  failing(
-    { ...describeStack(stack, 'unhealthy', revision), level: 'error', topic: 'health', reason, message },
-    HEALTH_DELAY_MS,
-  );
-
-/**
- * A change that was rolled back or never applied leaves the previous version running, often for days. If that version
- * then fails, it is a new problem, which Ready does not show.
- */
+/** The problem of an applied version that does not run, whatever becomes of a newer one. A repair that fails is a part of it. */
 export function findServicesFinding(facts: StackFacts, open: Problem | undefined): Finding | null {
   const { stack, conditions } = facts;
-  const healthy = findCondition(conditions, 'Healthy');
-  if (healthy?.status === 'True' && open) {
-    const content = { ...describeStack(stack, 'healthy again', healthy.revision), reason: 'Recovered', message: '' };
-    return clear({ ...content, topic: 'health' }, HEALTH_DELAY_MS);
+  const [ready, healthy] = [findCondition(conditions, 'Ready'), findCondition(conditions, 'Healthy')];
+  if (!ready || !healthy) return null;
+  const activity = isFailure(ready) && !SHARED_REASONS.includes(ready.reason) ? facts.readActivity() : null;
+  const isRepairing = activity?.kind === 'repair';
+  if (isRepairing && !activity.isRunning && !HEALTH_REASONS.includes(ready.reason))
+    return describeFailure(stack, 'repair failed', { ...ready, revision: healthy.revision });
+  const { outage } = facts.health;
+  if (outage && healthy.status === 'False') {
+    const { reason, message, revision } = healthy;
+    const content = { ...describeStack(stack, 'unhealthy', revision), level: 'error', topic: 'health' } as const;
+    return failing({ ...content, reason, message }, outage.isCrashLoop ? 0 : OUTAGE_DELAY_MS);
   }
-  if (healthy?.status !== 'False' || healthy.reason === 'Stopped') return null;
-  if (open) return describeUnhealthy(stack, healthy);
-  const ready = findCondition(conditions, 'Ready');
-  if (!ready || healthy.sinceMs <= ready.sinceMs) return null;
-  // An earlier deploy within the same problem may have broken the services, and that was reported.
-  const isUntouched = UNAPPLIED_REASONS.includes(ready.reason) && ready.sinceMs <= (facts.failingSinceMs ?? 0);
-  return ready.reason === 'RolledBack' || isUntouched ? describeUnhealthy(stack, healthy) : null;
+  if (!open) return null;
+  // What was about to be reported has turned out to be a stop on purpose, or can no longer be seen.
+  const isMoot = !open.notified && healthy.reason !== 'Progressing';
+  if (!isMoot && (healthy.status !== 'True' || isRepairing)) return null;
+  return describeRecovery(
+    stack,
+    ready.status === 'True' ? 'recovered' : 'healthy again',
+    healthy,
+    open,
+    OUTAGE_DELAY_MS,
+  );
 }
 
-export function findDriftFinding({ stack, conditions }: StackFacts, open: Problem | undefined): Finding | null {
+const describeFailure = (
+  stack: string,
+  summary: string,
+  { reason, message, revision }: Condition,
+  delayMs = 0,
+): Finding =>
+  failing({ ...describeStack(stack, summary, revision), level: 'error', topic: 'deploy', reason, message }, delayMs);
+
+const describeRecovery = (
+  stack: string,
+  summary: string,
+  { message, revision }: Condition,
+  { topic }: Problem,
+  delayMs: number,
+): Finding => clear({ ...describeStack(stack, summary, revision), topic, reason: 'Recovered', message }, delayMs);
+
+export function findDriftFinding(
+  { stack, conditions, health, nowMs }: StackFacts,
+  open: Problem | undefined,
+): Finding | null {
   const drifted = findCondition(conditions, 'Drifted');
   if (!drifted || drifted.status === 'Unknown') return null;
   const { reason, message, revision } = drifted;
@@ -109,6 +118,8 @@ export function findDriftFinding({ stack, conditions }: StackFacts, open: Proble
       ? clear({ ...describeStack(stack, 'drift ended', revision), topic: 'drift', reason: 'DriftEnded', message })
       : null;
   const content = { level: 'warning', topic: 'drift', reason, message } as const;
+  // The heals of a crash loop were reported with it.
+  if (reason === 'PersistentDrift' && hasLoopedRecently(health.crashes ?? [], nowMs)) return null;
   if (reason === 'PersistentDrift')
     return failing({ ...describeStack(stack, 'drift keeps coming back', revision), ...content });
   // Only `drift: warn` leaves a drifted stack Ready. Other drift is about to be healed, or its repair has failed.

@@ -10,6 +10,7 @@ import {
   computeReconciling,
   computeStalled,
   computeVerified,
+  type RuleResult,
 } from './derived-conditions.ts';
 import { truncateMessage } from './format-condition.ts';
 import type { Requeue, StatusFacts, StatusInput } from './outcome.ts';
@@ -28,25 +29,36 @@ export function computeStatus(input: StatusInput): ComputedStatus {
   const { outcome, previous } = input;
   const ready = previous.find((entry) => entry.type === 'Ready');
   const facts: StatusFacts = { ...input, ready, isFailing: hasUnresolvedFailure(previous) };
-  const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
-  if (rule === undefined) throw new Error(`no status rule matches the outcome ${outcome.kind}`);
-  const result = rule.result(facts);
+  const result = applyRules(facts);
+  const driftFacts = { ...facts, outcome: input.heal ?? outcome };
   const conditions = [
     buildCondition(facts, 'Ready', result.ready, input.revision),
     buildCondition(facts, 'Reconciling', computeReconciling(facts, result), input.revision),
     buildCondition(facts, 'Stalled', computeStalled(facts, result), input.revision),
     buildCondition(facts, 'Healthy', computeHealthy(facts, result), input.appliedRevision),
-    buildCondition(facts, 'Drifted', computeDrifted(facts, result), input.appliedRevision),
+    buildCondition(facts, 'Drifted', computeDrifted(driftFacts, result), input.appliedRevision),
     buildCondition(facts, 'Verified', computeVerified(facts), getFetchedRevision(input)),
   ];
-  return { conditions, requeue: result.requeue, event: selectStatusEvent(facts, conditions) };
+  const { requeue } = input.heal ? applyRules(driftFacts) : result;
+  return { conditions, requeue, event: selectStatusEvent(facts, conditions) };
+}
+
+function applyRules(facts: StatusFacts): RuleResult {
+  const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
+  if (rule === undefined) throw new Error(`no status rule matches the outcome ${facts.outcome.kind}`);
+  return rule.result(facts);
 }
 
 function getFetchedRevision({ verified, revision }: StatusInput): string {
   return verified.kind === 'refused' ? verified.revision : revision;
 }
 
-function buildCondition(facts: StatusFacts, type: ConditionType, value: ConditionValue, revision: string): Condition {
+export function buildCondition(
+  facts: Pick<StatusFacts, 'previous' | 'nowMs'>,
+  type: ConditionType,
+  value: ConditionValue,
+  revision: string,
+): Condition {
   const before = facts.previous.find((entry) => entry.type === type);
   const isSame = before?.status === value.status && before.reason === value.reason;
   return {

@@ -2,7 +2,7 @@
 import type { Condition, Reason } from './condition.ts';
 import { shortenRevision } from './format-condition.ts';
 import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal-backoff.ts';
-import type { Requeue, StatusFacts } from './outcome.ts';
+import type { HealthSummary, Requeue, StatusFacts } from './outcome.ts';
 
 export interface ConditionValue {
   readonly status: Condition['status'];
@@ -43,24 +43,28 @@ export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResul
 const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
 
 export function describeHealth(
-  { state, detail }: NonNullable<StatusFacts['health']>,
+  { state, detail, reason }: HealthSummary,
   failure: Reason = 'Unhealthy',
 ): ConditionValue {
   if (state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
-  if (state === 'failed') return { status: 'False', reason: failure, message: detail };
-  return { status: 'Unknown', reason: 'Progressing', message: detail };
+  if (state === 'failed') return { status: 'False', reason: reason ?? failure, message: detail };
+  return { status: 'Unknown', reason: reason ?? 'Progressing', message: detail };
 }
 
 export function computeHealthy(
-  { outcome, health, appliedRevision }: StatusFacts,
+  { outcome, health, appliedRevision, previous }: StatusFacts,
   { ready }: RuleResult,
 ): ConditionValue {
-  if (outcome.kind === 'unknown') return { status: 'Unknown', reason: ready.reason, message: ready.message };
+  // The services can be observed while the vault or the source is away.
+  const isUnobserved = outcome.kind === 'unknown' && ready.reason !== 'Unknown' && ready.reason !== 'SourceUnreachable';
+  if (isUnobserved) return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
   if (health) return describeHealth(health, HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy');
   // The deploy's settle step has already checked the health.
   if (outcome.kind === 'deployed' || outcome.kind === 'healed')
     return { status: 'True', reason: 'Settled', message: '' };
+  const before = previous.find(({ type }) => type === 'Healthy');
+  if (before && appliedRevision !== '') return before;
   const message = appliedRevision === '' ? 'nothing is deployed yet' : 'health was not checked';
   return { status: 'Unknown', reason: 'Unknown', message };
 }

@@ -99,12 +99,13 @@ export function assessHealth(
       }
       roles[service.name] = 'running';
       const code = container.exitCode ?? '?';
+      const memory = container.detail?.oomKilled ? ' (out of memory)' : '';
       if (container.state === 'exited' || container.state === 'dead') {
         if (service.oneShot === true)
-          addProblem(service, container, 'ONE_SHOT_FAILED', `exited with code ${code}`, true);
-        else addProblem(service, container, 'SERVICE_CRASHED', `exited with code ${code}`, true);
+          addProblem(service, container, 'ONE_SHOT_FAILED', `exited with code ${code}${memory}`, true);
+        else addProblem(service, container, 'SERVICE_CRASHED', `exited with code ${code}${memory}`, true);
       } else if (container.state === 'restarting')
-        addProblem(service, container, 'SERVICE_CRASHED', 'is in a restart loop', true);
+        addProblem(service, container, 'SERVICE_CRASHED', `is in a restart loop with exit code ${code}${memory}`, true);
       else if ((restarts.get(container.id) ?? 0) > 0)
         addProblem(service, container, 'SERVICE_CRASHED', 'restarted unexpectedly', true);
       else if (container.state !== 'running')
@@ -125,14 +126,11 @@ export function assessHealth(
   };
 }
 
-/** Returns the health that the stack's conditions report. */
+export const describeUnexplainedExit = (service: string): string =>
+  `service ${service} exited with code 0; set its x-windlass.oneShot to true if it is a job, or to false to have it restarted`;
+
+/** Returns the health that the conditions report for a stack that has no applied version yet. */
 export function summarizeHealth({ state, problems, unexplainedExits = [] }: Health) {
-  const messages = [
-    ...problems.map((problem) => problem.message),
-    ...unexplainedExits.map(
-      (service) =>
-        `service ${service} exited with code 0; set its x-windlass.oneShot to true if it is a job, or to false to have it restarted`,
-    ),
-  ];
+  const messages = [...problems.map((problem) => problem.message), ...unexplainedExits.map(describeUnexplainedExit)];
   return { state: unexplainedExits.length > 0 ? 'failed' : state, detail: messages.join('; ') };
 }

@@ -53,13 +53,18 @@ export function findProblem(
     conditions.find((condition) => condition.type === type && (status ?? condition.status) === condition.status);
   const ready = find('Ready');
   const drifted = find('Drifted', 'True');
+  const unready = ready && ready.status !== 'True' && !IN_PROGRESS.has(ready.reason) ? ready : undefined;
+  const unhealthy = find('Healthy', 'False');
+  // A service that is down matters more than a change that waits.
+  const isWaiting = !unready || WAITING.has(unready.reason) || unready.reason === 'DependencyNotReady';
   const cause =
-    (ready && ready.status !== 'True' && !IN_PROGRESS.has(ready.reason) ? ready : undefined) ??
+    (isWaiting && unhealthy?.reason !== 'Stopped' ? unhealthy : undefined) ??
+    unready ??
     find('Verified', 'False') ??
     (drifted?.reason === 'DriftIgnored' ? undefined : drifted);
   if (!cause) return null;
   const { type, reason, message, sinceMs } = cause;
-  const isWarning = type !== 'Ready' || reason === 'DependencyNotReady';
+  const isWarning = (type !== 'Ready' && type !== 'Healthy') || reason === 'DependencyNotReady';
   return {
     condition: type,
     level: WAITING.has(reason) ? 'info' : isWarning ? 'warning' : 'error',

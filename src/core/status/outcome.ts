@@ -2,7 +2,7 @@
 
 import type { FaultCode } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
-import type { Condition } from './condition.ts';
+import type { Condition, Reason } from './condition.ts';
 import type { RejectionReason } from './rejection.ts';
 
 export type Outcome =
@@ -69,6 +69,13 @@ export type RevisionVerification =
       readonly revision: string;
     };
 
+export interface HealthSummary {
+  readonly state: 'healthy' | 'waiting' | 'failed';
+  readonly detail: string;
+  /** Replaces the usual reason for the state. */
+  readonly reason?: Reason;
+}
+
 export interface StatusInput {
   readonly nowMs: number;
   readonly previous: readonly Condition[];
@@ -82,8 +89,10 @@ export interface StatusInput {
   readonly lostData?: string | null;
   readonly verified: RevisionVerification;
   readonly outcome: Outcome;
-  /** The stack's current health, or null if it was not checked. */
-  readonly health: { readonly state: 'healthy' | 'waiting' | 'failed'; readonly detail: string } | null;
+  /** The outcome of the applied revision's heal while `outcome` blocks a newer one. It decides Drifted and the requeue time. */
+  readonly heal?: Outcome | undefined;
+  /** The stack's current health, or null if this reconcile did not observe it. */
+  readonly health: HealthSummary | null;
   /** The number of differences from the deployed state. Absent if drift was not checked. */
   readonly drift?: number;
   /** The number of consecutive failed attempts before this outcome. */

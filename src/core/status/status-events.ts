@@ -103,7 +103,7 @@ function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Conditi
 }
 
 function findDriftEvent(facts: StatusFacts, before: Condition | undefined, current: Condition): StatusEvent | null {
-  const { outcome } = facts;
+  const outcome = facts.heal ?? facts.outcome;
   if (current.status === 'Unknown') return null;
   if (current.reason === 'PersistentDrift')
     return before?.reason === 'PersistentDrift'

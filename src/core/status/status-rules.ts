@@ -43,7 +43,7 @@ const BACKUP_RECHECK_MS = 1_000;
 /** A pre hook may need the very version that is broken, so that no fix of the services gets past it. */
 const HOOK_REMEDY = 'push a commit that fixes the action, removes it or gives it `on_failure: continue`,';
 
-const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
+export const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
 export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['failed'], {
@@ -191,7 +191,11 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'a converged stack whose services fail is not ready',
     when: (_, { health }) => health?.state === 'failed',
     result: (_, { health }) => ({
-      ready: { status: 'False', reason: 'Unhealthy', message: health?.detail ?? '' },
+      ready: {
+        status: 'False',
+        reason: health?.reason === 'CrashLoop' ? 'CrashLoop' : 'Unhealthy',
+        message: health?.detail ?? '',
+      },
       reconciling: null,
       stalled: false,
       requeue: 'interval',

@@ -12,7 +12,7 @@ export const getStopKey = ({ id, state, detail }: ObservedContainer): string =>
   `${id}/${state}/${detail?.startedAt ?? ''}`;
 
 /** A stop that happened while no controller was watching has to be inferred from how the container ended. */
-function isStoppedDeliberately({ state, stoppedByHand, exitCode, detail }: ObservedContainer): boolean {
+export function isStoppedDeliberately({ state, stoppedByHand, exitCode, detail }: ObservedContainer): boolean {
   if (state === 'paused') return true;
   if (state !== 'exited') return false;
   if (stoppedByHand) return true;

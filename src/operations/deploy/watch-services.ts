@@ -1,21 +1,17 @@
-// Keeps a stack's health current during a long step of the controller's deploy, and heals the services that the deploy
-// leaves alone. The controller cannot do that itself, because the deploy holds the stack's lease.
+// Heals the services that the controller's deploy leaves alone, during its long steps. The controller cannot do that itself,
+// because the deploy holds the stack's lease.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { listRecreatedNetworks } from '../../core/diff/rollouts.ts';
 import { asFault } from '../../core/fault.ts';
-import { flattenActions, isWait } from '../../core/hook/action.ts';
-import type { HookState } from '../../core/hook/run-state.ts';
 import { formatChange } from '../../core/plan/format.ts';
-import { describeHealth } from '../../core/status/derived-conditions.ts';
-import { truncateMessage } from '../../core/status/format-condition.ts';
 import { nextHealMs, recentHeals } from '../../core/status/heal-backoff.ts';
-import { summarizeHealth } from '../../core/status/health.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isSuspended } from '../hooks/supersede.ts';
+import { isHookWorking, listScaledServices } from '../reconcile/intended-stops.ts';
 import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -51,7 +47,6 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       const { evaluator, observer } = run.ctx.forStack(latest.stack);
       const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
       if (ended.aborted) return;
-      reportHealth(run, sampled);
       const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
       if (planHeal(run, sampled, converging) === null) continue;
       // A sample has the networks and images of the step's start, which is not enough to act on.
@@ -62,25 +57,6 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       if (!ended.aborted)
         ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
-}
-
-function reportHealth({ deps: { store, clock } }: DeployRun, { name, health }: EvaluatedStack): void {
-  const conditions = store.conditions(name);
-  const before = conditions.find(({ type }) => type === 'Healthy');
-  const { status, reason, message: detail } = describeHealth(summarizeHealth(health));
-  const message = truncateMessage(detail);
-  if (!before || (before.status === status && before.message === message)) return;
-  const after = {
-    ...before,
-    status,
-    reason,
-    message,
-    sinceMs: before.status === status ? before.sinceMs : clock.nowMs(),
-  };
-  store.putConditions(
-    name,
-    conditions.map((condition) => (condition === before ? after : condition)),
-  );
 }
 
 /** Returns null if nothing may be healed now. */
@@ -101,7 +77,7 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   const hooks = ctx.deps.state.hookJournal.all().filter((state) => state.run.stack === name);
   // A backup tool or a hook's job may have stopped a service in order to work on its data.
   const stopped =
-    stack.healStoppedAfterMs > 0 || hooks.some(isWorking)
+    stack.healStoppedAfterMs > 0 || hooks.some(isHookWorking)
       ? listProjectContainers(index, desired.project).filter(
           (container) => Object.keys(listStopTimes([container], {}, nowMs)).length > 0,
         )
@@ -116,12 +92,6 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   const heal = planPartialHeal(ctx, evaluated, excluded, () => listRecreatedNetworks({ desired, index }).size === 0);
   return heal.diff.changes.length > 0 ? { ...heal, diff: { ...heal.diff, situation: 'drift' } } : null;
 }
-
-const isWorking = ({ actions, current }: HookState): boolean =>
-  !flattenActions(actions).some((action) => action.id === current?.id && isWait(action));
-
-const listScaledServices = ({ actions }: HookState): readonly string[] =>
-  flattenActions(actions).flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []));
 
 async function applyHeal(run: DeployRun, heal: EvaluatedStack, ctx: StepContext, ended: AbortSignal): Promise<void> {
   const { state, clock, redact } = run.deps;

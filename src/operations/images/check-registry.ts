@@ -106,6 +106,9 @@ export async function checkRegistry(
     checkedAtMs: clock.nowMs(),
     updates,
     failing: [...failures.keys()],
+    ...(failures.size > 0
+      ? { error: ctx.deps.redact([...failures.values()].map(({ message }) => message).join('; ')) }
+      : {}),
     ...(unfollowed.size > 0 ? { unfollowed: [...unfollowed.keys()] } : {}),
   });
   const wasFailing = last?.failing ?? [];

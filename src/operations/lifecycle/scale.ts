@@ -14,6 +14,7 @@ import { withStackRun } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
+import { expectReplicas } from '../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
 
@@ -48,6 +49,7 @@ export async function scaleStack(
     await resumeInterruptedHooks(ctx, [stack], { signal });
     const options = { signal, attempt: run.record.startedAtMs, ended: run.addHook };
     await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, async () => {
+      expectReplicas(deps, stack, replicas);
       for await (const service of ctx.runtimeFor(evaluated.stack).scale(evaluated, replicas, signal)) {
         scaled.push(service);
         run.update({ changes: scaled.map(formatScaled) });

@@ -21,6 +21,8 @@ export type InspectScope = 'known' | 'all' | readonly string[];
 export class EngineObserver {
   /** Whether the node has a declared or deployed Swarm stack. */
   readonly usesSwarm: () => boolean;
+  /** The newest observation, for a caller whose work was ruled out before it got one of its own. */
+  latest: ObservedIndex | null = null;
   readonly #engine: ContainerEngine;
   readonly #clock: Clock;
   readonly #swarm: SwarmObserver;
@@ -52,7 +54,8 @@ export class EngineObserver {
     const promise = this.#running.then(async () => {
       this.#next = null;
       const wanted = request.inspect;
-      return this.#observeBoth(wanted instanceof Set ? [...wanted] : wanted);
+      this.latest = await this.#observeBoth(wanted instanceof Set ? [...wanted] : wanted);
+      return this.latest;
     });
     this.#next = Object.assign(request, { promise });
     this.#running = promise.catch(() => {});

@@ -2,6 +2,7 @@
 import { toDashboardLink } from '../../core/notify/link.ts';
 import type { Notification } from '../../core/notify/notification.ts';
 import type { Draft } from '../../core/notify/problem.ts';
+import { redactJson } from '../../core/redact-json.ts';
 import { truncateMessage } from '../../core/status/format-condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -12,6 +13,7 @@ export function createNotification({ clock, redact, settings }: Dependencies, dr
     ...draft,
     title: redact(draft.title),
     message: truncateMessage(redact(draft.message)),
+    ...(draft.commit && { commit: redactJson(draft.commit, redact) }),
     ...(settings.publicUrl !== undefined && { url: toDashboardLink(settings.publicUrl, draft) }),
   };
 }

@@ -141,14 +141,15 @@ export class EffectiveRevisions {
   /**
    * Evaluates the applied revision, so that drift can be healed while a newer revision is blocked. Returns null if
    * there is no drift, if an attempt is running or has changed something, or if the applied revision is missing or
-   * cannot be evaluated.
+   * cannot be evaluated. With `retriesHeal`, the attempt of a failed heal is no obstacle.
    */
-  async evaluateAppliedDrift(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
+  async evaluateAppliedDrift(name: string, index: ObservedIndex, retriesHeal = false): Promise<EvaluatedStack | null> {
     const attempt = this.#deps.store.attempt(name);
-    if (attempt && !failedBeforeHooks(attempt)) return null;
+    const isRetry = retriesHeal && attempt?.operation === 'heal' && attempt.lastFault !== null;
+    if (attempt && !isRetry && !failedBeforeHooks(attempt)) return null;
     const evaluation = await this.evaluateApplied(name, index);
     if (evaluation?.diff.situation !== 'drift') return null;
-    return { ...evaluation, attempt: null };
+    return isRetry ? evaluation : { ...evaluation, attempt: null };
   }
 }
 

@@ -5,12 +5,15 @@ import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import { summarizeHealth } from '../../core/status/health.ts';
-import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import type { HealthSummary, Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import { CONVERGED } from '../../core/status/status-rules.ts';
 import { describeUnplanned } from '../../core/storage/record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
+import { updateHealthRecord } from './health-record.ts';
+import { assessRunningStack } from './update-health.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;
@@ -34,6 +37,7 @@ export function updateStackStatus(
     readonly verified: RevisionVerification;
     readonly outcome: Outcome;
     readonly failures: number;
+    readonly heal?: Outcome | undefined;
   },
 ): StatusUpdate {
   const { store, clock } = deps;
@@ -42,6 +46,8 @@ export function updateStackStatus(
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
+  // The stack now follows git again, which ends what `stack scale` had set.
+  if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
   const status = computeStatus({
     nowMs,
     previous: store.conditions(stack),
@@ -52,7 +58,8 @@ export function updateStackStatus(
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
-    health: evaluated ? summarizeHealth(evaluated.health) : null,
+    heal: result.heal,
+    health: evaluated && readHealth(deps, evaluated, result.newest),
     ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
     failures: result.failures,
     recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
@@ -63,6 +70,17 @@ export function updateStackStatus(
     requeue: status.requeue,
     event: publishEvent(deps, { ...status.event, stack, revision }),
   };
+}
+
+function readHealth(deps: Dependencies, evaluated: EvaluatedStack, newest: string): HealthSummary | null {
+  const { name, stack, snapshot, index } = evaluated;
+  if (!deps.store.applied(name)) return summarizeHealth(evaluated.health);
+  return assessRunningStack(
+    deps,
+    name,
+    index,
+    snapshot.revision.commit === newest ? stack.healStoppedAfterMs : undefined,
+  );
 }
 
 /** The operator may have asked for new attempts during the reconcile, and `wait` would take the old stall for their result. */

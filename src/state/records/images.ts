@@ -8,6 +8,8 @@ export interface ImageCheck {
   readonly updates: Readonly<Record<string, RegistryUpdate>>;
   /** The images that the last check could not read. Each failure is reported only when it begins. */
   readonly failing: readonly string[];
+  /** Why they could not be read, redacted. */
+  readonly error?: string;
   /** The IDs of the deployed images that their registry lacks. Each is reported only once. */
   readonly unfollowed?: readonly string[];
 }

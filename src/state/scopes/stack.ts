@@ -7,6 +7,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
 import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { HealthRecord } from '../../core/status/judge-health.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { StorageRecord } from '../../core/storage/record.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
@@ -49,6 +50,7 @@ export function defineStackScope(store: StateStore) {
     builtImages: define<readonly BuiltImage[]>('built-images/'),
     digestAliases: define<readonly DigestAlias[]>('digest-aliases/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
+    health: define<HealthRecord>('health/', { clearOn: 'always' }),
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */
     stopTimes: define<StopTimes>('stopped-at/'),

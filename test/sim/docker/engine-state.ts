@@ -110,6 +110,8 @@ export class SimEngine {
   /** The host ports that processes outside the engine listen on. */
   readonly externalPorts = new Set<number>();
   /** Behaviour overrides, keyed by `project/service` or image name. */
+  /** What every failing health check prints. */
+  healthCheckOutput = 'the check failed';
   readonly behaviours = new Map<string, Behaviour>();
   readonly listeners = new Set<(event: SimEvent) => void>();
   readonly #clock: Clock;
@@ -472,6 +474,7 @@ export class SimEngine {
       finishedAt: time(container.finishedAtMs),
       restartCount: container.restartCount,
       oomKilled: false,
+      ...(container.health === 'unhealthy' ? { healthCheck: this.healthCheckOutput } : {}),
       ...(container.spec.autoRemove ? { autoRemove: true } : {}),
       error: container.error,
     };

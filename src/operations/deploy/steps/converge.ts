@@ -8,6 +8,7 @@ import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
+import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
@@ -75,6 +76,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           if (round === 1) {
             const attempt = store.attempt(payload.stack);
             if (attempt) store.putAttempt(withChangedContainers(attempt));
+            expectChanges(run.deps, evaluated);
           }
           await run.ctx
             .runtimeFor(evaluated.stack)

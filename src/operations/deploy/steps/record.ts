@@ -9,6 +9,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
+import { recordSettled } from '../../reconcile/health-record.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
 import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
@@ -96,6 +97,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
       if (operation === 'update' || operation === 'scale') deleteOutdatedRollback(state, evaluated);
+      recordSettled(run.deps, payload.stack, operation === 'heal');
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
       if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);

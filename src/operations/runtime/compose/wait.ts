@@ -21,7 +21,7 @@ export async function createContainerFault(
   const { id, service, exitCode } = container;
   const healthCheck = formatHealthCheck(run.deps, container);
   const log = await readLogTail(run.deps, id);
-  return new Fault(code, `service ${service} ${problem}`, {
+  return new Fault(code, `service ${service} ${problem}${container.detail?.oomKilled ? ' (out of memory)' : ''}`, {
     data: {
       service,
       ...(exitCode === null ? {} : { exitCode }),

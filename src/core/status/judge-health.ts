@@ -1,0 +1,136 @@
+// Judges what runs against the applied version, and decides whether that is an outage. What git holds plays no part.
+import type { ObservedIndex } from '../diff/observed-index.ts';
+import type { Applied } from '../state/applied.ts';
+import type { Reason } from './condition.ts';
+import type { Crash } from './crashes.ts';
+import type { HealthSummary } from './outcome.ts';
+import { listServiceProblems, type ServiceProblem } from './service-problems.ts';
+import { isStoppedDeliberately } from './stop-grace.ts';
+
+/** What an observation cannot tell about a stack's health. A stack that has been well since its deploy has none. */
+export interface HealthRecord {
+  /** The recent crashes of its containers, oldest first. */
+  readonly crashes?: readonly Crash[] | undefined;
+  /** By service, when an unfinished deploy began to change it. It stays here until it has been healthy after that deploy. */
+  readonly unproven?: Readonly<Record<string, number>> | undefined;
+  /** The replica counts that an unfinished deploy or `stack scale` has lowered. */
+  readonly replicas?: Readonly<Record<string, number>> | undefined;
+  /** The last known `healStoppedAfter`, because an invalid declaration has none. */
+  readonly stopGraceMs?: number | undefined;
+  readonly startingSinceMs?: number | undefined;
+  readonly outage?: Outage | undefined;
+  /** Whether the event log has the start of an outage, but not yet its end. */
+  readonly hasEvent?: true | undefined;
+}
+
+export interface Outage {
+  readonly sinceMs: number;
+  readonly isCrashLoop?: true | undefined;
+  /** What a failing health check printed, redacted. It is kept out of the conditions, which a forge may show. */
+  readonly healthCheck?: string | undefined;
+  /** Set once it has outlasted `OUTAGE_DELAY_MS`. */
+  readonly hasLasted?: true | undefined;
+}
+
+/** A container that is back at once is no news. */
+export const OUTAGE_DELAY_MS = 10_000;
+
+const EXIT_SIGKILL = 137;
+
+export interface HealthFacts {
+  readonly applied: Applied;
+  readonly index: ObservedIndex;
+  readonly record: HealthRecord;
+  readonly nowMs: number;
+  /** How long a service may take to start. */
+  readonly timeoutMs: number;
+  readonly isDeploying: boolean;
+  /** The reason for which the last deploy or heal failed. */
+  readonly failure: Reason | undefined;
+  /** Whether a hook, a backup tool or an operation accounts for the problem. */
+  readonly isIntended: (problem: ServiceProblem) => boolean;
+}
+
+export interface Verdict {
+  readonly health: HealthSummary;
+  readonly record: HealthRecord;
+  /** Whether it can change without an event from the engine. */
+  readonly isProvisional: boolean;
+}
+
+const FAILURE_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout'];
+
+export function judgeHealth(facts: HealthFacts): Verdict {
+  const { index, record, nowMs, isDeploying } = facts;
+  const applied = withReplicas(facts.applied, record.replicas);
+  const problems = listServiceProblems(applied, index, record.crashes ?? [], nowMs);
+  const intended = selectWithDependents(applied, problems, facts.isIntended);
+  const unintended = problems.filter((problem) => !intended.includes(problem));
+  // The deploy reports these failures itself.
+  const deployed = selectWithDependents(applied, unintended, (problem) => isCausedByDeploy(problem, record));
+  const own = unintended.filter((problem) => !deployed.includes(problem));
+  const startingSinceMs = own.some(({ state }) => state === 'starting') ? (record.startingSinceMs ?? nowMs) : undefined;
+  const isOverdue = nowMs - (startingSinceMs ?? nowMs) >= facts.timeoutMs;
+  const down = own.filter((problem) => isDown(problem) || (isOverdue && problem.state === 'starting'));
+  const isCrashLoop = down.some(({ state }) => state === 'looping');
+  const unproven = Object.entries(record.unproven ?? {}).filter(
+    ([name]) => isDeploying || problems.some(({ service }) => service === name),
+  );
+  const describe = (selected: readonly ServiceProblem[]): string =>
+    [...new Set(selected.map(({ message }) => message))].join('; ');
+  const summarize = (): HealthSummary => {
+    const failed = [...down, ...(isDeploying ? [] : deployed.filter(isDown))];
+    const failure = FAILURE_REASONS.find((reason) => reason === facts.failure) ?? 'Unhealthy';
+    if (failed.length > 0)
+      return { state: 'failed', reason: isCrashLoop ? 'CrashLoop' : failure, detail: describe(failed) };
+    if (intended.some(isDown))
+      return { state: 'failed', reason: 'Stopped', detail: `stopped on purpose: ${describe(intended)}` };
+    return { state: problems.length > 0 ? 'waiting' : 'healthy', detail: describe(problems) };
+  };
+  return {
+    health: summarize(),
+    record: {
+      ...record,
+      unproven: unproven.length > 0 ? Object.fromEntries(unproven) : undefined,
+      startingSinceMs,
+      outage: down.length > 0 ? { sinceMs: nowMs, ...record.outage, isCrashLoop: isCrashLoop || undefined } : undefined,
+    },
+    isProvisional: intended.length > 0 || problems.some(({ state }) => state === 'starting' || state === 'looping'),
+  };
+}
+
+const isDown = ({ state }: ServiceProblem): boolean => state === 'down' || state === 'looping';
+
+function withReplicas(applied: Applied, replicas: HealthRecord['replicas']): Applied {
+  if (!replicas) return applied;
+  const services = applied.desired.services.map((service) => ({
+    ...service,
+    replicas: Math.min(service.replicas, replicas[service.name] ?? service.replicas),
+  }));
+  return { ...applied, desired: { ...applied.desired, services } };
+}
+
+/** A service that fails while one that it depends on is away has the same cause. */
+function selectWithDependents(
+  { desired }: Applied,
+  problems: readonly ServiceProblem[],
+  isSelected: (problem: ServiceProblem) => boolean,
+): readonly ServiceProblem[] {
+  const selected = new Set(problems.filter(isSelected));
+  for (const { service: provider } of selected)
+    for (const problem of problems) {
+      const spec = desired.services.find(({ name }) => name === problem.service);
+      if (spec?.parents.includes(provider) || spec?.dependsOn.some(({ service }) => service === provider))
+        selected.add(problem);
+    }
+  return problems.filter((problem) => selected.has(problem));
+}
+
+/** A deploy changes its services one by one, and an old container may fail by itself before its turn. */
+function isCausedByDeploy({ service, container }: ServiceProblem, { unproven }: HealthRecord): boolean {
+  const sinceMs = unproven?.[service];
+  if (sinceMs === undefined) return false;
+  if (!container?.detail || container.state === 'created') return true;
+  const wasKilled = container.exitCode === EXIT_SIGKILL && !container.detail.oomKilled;
+  return Date.parse(container.detail.startedAt) >= sinceMs || wasKilled || isStoppedDeliberately(container);
+}

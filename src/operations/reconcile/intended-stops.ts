@@ -1,0 +1,95 @@
+// Finds the stops that are no outage, because the operator, an operation, a hook or a backup tool wants them.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { flattenActions, isWait } from '../../core/hook/action.ts';
+import type { HookState } from '../../core/hook/run-state.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { HealthSummary } from '../../core/status/outcome.ts';
+import type { ServiceProblem } from '../../core/status/service-problems.ts';
+import { getStopKey, isStoppedDeliberately, listStopTimes } from '../../core/status/stop-grace.ts';
+import { isLocked } from '../../state/leases.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isUnexpired } from '../guards/active-holds.ts';
+import { getActiveMove } from '../guards/quiesce-records.ts';
+import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
+
+/** Returns the health of a stack that a hold keeps from running, or null. */
+export function findStoppingHold({ store, clock }: Dependencies, stack: string): HealthSummary | null {
+  const hold = store
+    .holds(stack)
+    .filter((hold) => isUnexpired(hold, clock.nowMs()))
+    .find((hold) => hold.kind === 'stopped' || hold.replacedBy || isMovedHold(hold) || isUnrestoredHold(hold));
+  if (!hold) return null;
+  const detail = `${hold.kind === 'stopped' ? 'stopped manually' : 'held'}: ${hold.reason}`;
+  return { state: 'failed', reason: 'Stopped', detail };
+}
+
+/** Returns the health of a stack that an operation has taken down for a while, or null. Its other services may fail in consequence. */
+export function findStoppingOperation(deps: Dependencies, stack: string): HealthSummary | null {
+  const { store, state } = deps;
+  const describe = (work: string): HealthSummary => ({ state: 'waiting', detail: `${work} has stopped services` });
+  if (getActiveMove({ deps }, stack) !== null) return describe('a move');
+  const sharesData = state.request.switchLocks.list().some(({ dependents }) => dependents.includes(stack));
+  if (sharesData || findUnfinishedRestore(deps, stack)) return describe('a restore');
+  // Services that an interrupted operation has left stopped are down.
+  if (!isLocked(deps, stack)) return null;
+  const [quiesced] = state.stack.quiesced.get(stack) ?? [];
+  if (quiesced) return quiesced.by ? describe('a restart') : { ...describe('a backup'), reason: 'BackingUp' };
+  const isUninstalling = store.runs({ stack, outcome: 'running' }).some(({ operation }) => operation === 'uninstall');
+  return isUninstalling ? describe('an uninstall') : null;
+}
+
+/** Whether the hook does something other than wait. Its job may have stopped a service in order to work on the data. */
+export const isHookWorking = ({ actions, current }: HookState): boolean =>
+  !flattenActions(actions).some((action) => action.id === current?.id && isWait(action));
+
+export const listScaledServices = ({ actions }: HookState): readonly string[] =>
+  flattenActions(actions).flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []));
+
+/** Whether a running hook or command accounts for the problem of one service. */
+export function isStoppedByOperation(
+  deps: Dependencies,
+  stack: string,
+  { service, container }: ServiceProblem,
+): boolean {
+  if (!isLocked(deps, stack)) return false;
+  const hooks = deps.state.hookJournal.all().filter(({ run, ended }) => run.stack === stack && !ended);
+  if (hooks.flatMap(listScaledServices).includes(service)) return true;
+  const isOnlyDeploying = deps.store.attempt(stack)?.lastFault === null && !hooks.some(isHookWorking);
+  return !isOnlyDeploying && container !== undefined && isStoppedDeliberately(container);
+}
+
+/** The services whose containers are within `healStoppedAfter`, and when the first of those periods ends. */
+export interface Grace {
+  readonly services: ReadonlySet<string>;
+  readonly untilMs: number;
+}
+
+/** Records the stack's deliberate stops, and returns the grace period that is running, if any. */
+export function trackStops(
+  { state, clock }: Dependencies,
+  applied: Applied,
+  index: ObservedIndex,
+  graceMs: number,
+): Grace | null {
+  if (graceMs === 0) return null;
+  const nowMs = clock.nowMs();
+  const servers = listProjectContainers(index, applied.project).filter(
+    ({ service }) => applied.roles[service] === 'running',
+  );
+  const known = state.stack.stopTimes.get(applied.stack) ?? {};
+  const times = listStopTimes(servers, known, nowMs);
+  // A container that was not inspected has another key, under which its period would start again.
+  const isInspected = servers.every(({ detail }) => detail !== null);
+  if (isInspected && JSON.stringify(times) !== JSON.stringify(known)) state.stack.stopTimes.put(applied.stack, times);
+  const waiting = servers.flatMap((container) => {
+    const untilMs = (times[getStopKey(container)] ?? Number.NEGATIVE_INFINITY) + graceMs;
+    return untilMs > nowMs ? [{ service: container.service, untilMs }] : [];
+  });
+  if (waiting.length === 0) return null;
+  return {
+    services: new Set(waiting.map(({ service }) => service)),
+    untilMs: Math.min(...waiting.map(({ untilMs }) => untilMs)),
+  };
+}

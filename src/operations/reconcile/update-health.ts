@@ -1,0 +1,102 @@
+// Judges a deployed stack's health by an observation, and stores its Healthy condition. Nothing else decides about that.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { findObservationFault } from '../../core/diff/partial-observation.ts';
+import type { FaultCode } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import { buildCondition } from '../../core/status/compute-status.ts';
+import { describeHealth } from '../../core/status/derived-conditions.ts';
+import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
+import { type HealthRecord, judgeHealth, type Verdict } from '../../core/status/judge-health.ts';
+import type { HealthSummary } from '../../core/status/outcome.ts';
+import { isLocked } from '../../state/leases.ts';
+import type { State } from '../../state/state.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { readHealthRecord, updateHealthRecord } from './health-record.ts';
+import { findStoppingHold, findStoppingOperation, isStoppedByOperation, trackStops } from './intended-stops.ts';
+
+export interface Judgement {
+  readonly health: HealthSummary;
+  /** When the observation was made. */
+  readonly atMs: number;
+  /** Whether the controller must look again, even if the engine reports nothing. */
+  readonly isProvisional: boolean;
+}
+
+const judgements = new WeakMap<State, Map<string, Judgement>>();
+
+/** The last judgement of each stack in this process. */
+export function getJudgements({ state }: Pick<Dependencies, 'state'>): Map<string, Judgement> {
+  const known = judgements.get(state) ?? new Map<string, Judgement>();
+  judgements.set(state, known);
+  return known;
+}
+
+/**
+ * Returns null if the stack has no applied version, or if the observation does not cover it. `stopGraceMs` is the stack's
+ * `healStoppedAfter` at the newest commit, if that is known.
+ */
+export function assessRunningStack(
+  deps: Dependencies,
+  stack: string,
+  index: ObservedIndex,
+  stopGraceMs?: number,
+): HealthSummary | null {
+  const applied = deps.store.applied(stack);
+  const { observed } = index;
+  if (!applied || findObservationFault(observed, applied) || (applied.runtime === 'swarm' && !observed.swarm))
+    return null;
+  const last = getJudgements(deps).get(stack);
+  // An evaluation can take long, and must not bring back what a later observation has ended.
+  const isOutdated = last && observed.atMs < last.atMs && last.atMs <= deps.clock.nowMs() && last.atMs > applied.atMs;
+  if (isOutdated) return last.health;
+  const stored = readHealthRecord(deps, stack);
+  const grace = stopGraceMs === undefined ? {} : { stopGraceMs: stopGraceMs || undefined };
+  const { record, isProvisional, ...verdict } = judge(deps, applied, index, { ...stored, ...grace });
+  // The error of a Swarm task may quote its command.
+  const health = { ...verdict.health, detail: deps.redact(verdict.health.detail) };
+  updateHealthRecord(deps, stack, record);
+  const owesEvent = record.outage ? !record.outage.hasLasted : record.hasEvent === true && health.state === 'healthy';
+  getJudgements(deps).set(stack, { health, atMs: observed.atMs, isProvisional: isProvisional || owesEvent });
+  return health;
+}
+
+function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, record: HealthRecord): Verdict {
+  const { stack } = applied;
+  const withoutOutage = { ...record, outage: undefined, startingSinceMs: undefined };
+  const held = findStoppingHold(deps, stack);
+  if (held) return { health: held, record: withoutOutage, isProvisional: false };
+  const attempt = deps.store.attempt(stack);
+  const verdict = judgeHealth({
+    applied,
+    index,
+    record,
+    nowMs: deps.clock.nowMs(),
+    timeoutMs: deps.settings.timeoutMs,
+    isDeploying: attempt?.lastFault === null && isLocked(deps, stack),
+    failure: FAULT_REASONS[attempt?.lastFault?.code as FaultCode],
+    isIntended: (problem) =>
+      isStoppedByOperation(deps, stack, problem) ||
+      (trackStops(deps, applied, index, record.stopGraceMs ?? 0)?.services.has(problem.service) ?? false),
+  });
+  const stopped = verdict.health.state === 'healthy' ? null : findStoppingOperation(deps, stack);
+  return stopped ? { health: stopped, record: withoutOutage, isProvisional: true } : verdict;
+}
+
+/** Like `assessRunningStack`, for a caller that leaves the other conditions as they are. */
+export function updateHealth(
+  deps: Dependencies,
+  stack: string,
+  index: ObservedIndex,
+  stopGraceMs?: number,
+): HealthSummary | null {
+  const { store, clock } = deps;
+  const health = assessRunningStack(deps, stack, index, stopGraceMs);
+  const previous = store.conditions(stack);
+  const before = previous.find(({ type }) => type === 'Healthy');
+  if (!health || !before) return health;
+  const revision = store.applied(stack)?.revision ?? '';
+  const after = buildCondition({ previous, nowMs: clock.nowMs() }, 'Healthy', describeHealth(health), revision);
+  if (after.sinceMs !== before.sinceMs || after.reason !== before.reason || after.message !== before.message)
+    store.putConditions(stack, previous.with(previous.indexOf(before), after));
+  return health;
+}
