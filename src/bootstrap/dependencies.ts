@@ -17,14 +17,14 @@ import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
 import { findCommitUrlPrefix } from '../core/forge/address.ts';
-import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
+import type { HeartbeatSettings, ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { listTrackedPaths } from '../operations/mounted-files/tracked-paths.ts';
 import { createClusterCheck } from '../operations/nodes/cluster-identity.ts';
 import { verifyEngine } from '../operations/nodes/engine-identity.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { Receiver } from '../ports/receiver.ts';
+import type { HeartbeatMonitor, Receiver } from '../ports/receiver.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
@@ -98,6 +98,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     forge,
     ...openStatusWriter(options, stateDir),
     ...(options.receivers && { receivers: options.receivers.map((receiver) => createReceiver(receiver, clock)) }),
+    ...(options.heartbeat && { heartbeat: createHeartbeatMonitor(options.heartbeat, clock) }),
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {
@@ -160,6 +161,16 @@ function createReceiver(settings: ReceiverSettings, clock: Clock): Receiver {
     async send(notification, signal) {
       const { sendNotification } = await import('../adapters/notify/send.ts');
       return sendNotification(settings, notification, { env: process.env, nowMs: clock.nowMs(), signal });
+    },
+  };
+}
+
+function createHeartbeatMonitor(settings: HeartbeatSettings, clock: Clock): HeartbeatMonitor {
+  return {
+    intervalMs: settings.intervalMs,
+    async ping(signal) {
+      const { sendHeartbeat } = await import('../adapters/notify/send.ts');
+      return sendHeartbeat(settings, { env: process.env, nowMs: clock.nowMs(), signal });
     },
   };
 }

@@ -5,7 +5,7 @@ import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
 import type { HostAccessPolicy } from '../core/host-access/policy.ts';
-import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
+import type { HeartbeatSettings, ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { SecretStore } from '../core/spec/kinds/controller.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
@@ -65,6 +65,7 @@ export interface DependencyOptions {
   readonly hostAccess?: HostAccessPolicy;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
+  readonly heartbeat?: HeartbeatSettings;
   readonly publicUrl?: string;
 }
 

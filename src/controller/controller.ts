@@ -25,6 +25,7 @@ import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { FleetStatus } from './fleet-status.ts';
 import { HeadStart } from './head-start.ts';
+import { Heartbeat } from './heartbeat.ts';
 import { Nodes } from './nodes.ts';
 import type { Notifier } from './notifications/notifier.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
@@ -187,6 +188,7 @@ export class Controller {
         } finally {
           await notifier?.runOnce();
         }
+        await this.#createHeartbeat()?.beat();
         await this.#status.runDue();
         await (await this.#createPullRequestReporter())?.run();
       });
@@ -260,6 +262,8 @@ export class Controller {
       );
     }
     await this.#refresh('start');
+    const heartbeat = this.#createHeartbeat();
+    if (heartbeat) this.#loops.push(heartbeat.watch());
     const { webhooks } = this.#options;
     const target = { idle: () => this.#source.idle(), fetch: () => this.#fetchOnWebhook() };
     if (webhooks) this.#loops.push(watchWebhooks(clock, webhooks, signal, target));
@@ -285,6 +289,13 @@ export class Controller {
     const { Notifier } = await import('./notifications/notifier.ts');
     const { pollMs } = this.#options;
     return new Notifier(this.#scope, { nodes: this.#nodes, pollMs, isSinglePass: this.#isSinglePass });
+  }
+
+  #createHeartbeat(): Heartbeat | undefined {
+    const { heartbeat: monitor } = this.#scope.deps;
+    return (
+      monitor && new Heartbeat(this.#scope, { monitor, source: this.#source, nodes: this.#nodes, lease: this.#lease })
+    );
   }
 
   async #createPullRequestReporter(): Promise<PullRequestReporter | null> {

@@ -80,7 +80,8 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
       ? { stack, kind: 'locked', reason, message: 'another process is working on the stack' }
       : { stack, kind: 'failed', reason, message };
   const healthy = deps.store.conditions(stack).find(({ type }) => type === 'Healthy');
-  if (healthy?.status === 'False' && readHealthRecord(deps, stack).outage)
+  // A heal that only waits for its turn is pending.
+  if (healthy?.status === 'False' && reason !== 'DriftDetected' && readHealthRecord(deps, stack).outage)
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = deps.store.runs({ stack, outcome: 'failed', limit: 1 });

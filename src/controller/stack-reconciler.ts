@@ -137,8 +137,14 @@ export class StackReconciler {
         ? BLOCKING_STATES.claim(deps, { stack: name })
         : null;
     if (arrival) return reporter.updateStatus(name, null, { kind: 'held', reason: arrival.reason });
-    if (evaluation.kind !== 'evaluated')
+    if (evaluation.kind !== 'evaluated') {
+      // A restore moves the folders that an evaluation reads, so the error says nothing about the stack.
+      const restore = BLOCKING_STATES.restore(deps, { stack: name });
+      if (restore) return reporter.updateStatus(name, null, { kind: 'held', reason: restore.reason });
+      if (BLOCKING_STATES.restore(deps, { stack: name, restoring: run.restoring }))
+        return this.#reconcileSnapshot(name, triggers);
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
+    }
     // The hold is bound to the declaration in git, which a rolled back stack is not evaluated at.
     const declared = { ...evaluation, snapshot, stack: snapshot.fleet.stacks.get(name) ?? evaluation.stack };
     const hold = revision.findHold(declared.stack, run.restoring);
@@ -176,7 +182,10 @@ export class StackReconciler {
     if (evaluated && blockage.evaluated && isAtAppliedState(evaluated)) {
       // A heal is what failed, so the services that it did not repair wait for its retry.
       const unrepaired = blockage.evaluated.diff.changes.map(({ service }) => service);
-      if (evaluated.attempt) await this.#partialHealer.healAround(evaluated, unrepaired, run.trigger);
+      // Someone else has made the repair, so the stack need not look broken until the retry.
+      const isRepaired = unrepaired.length > 0 && evaluated.diff.changes.length === 0;
+      if (isRepaired && evaluated.attempt?.operation === 'heal') this.#scope.queue.add(run.name, run.trigger);
+      else if (evaluated.attempt) await this.#partialHealer.healAround(evaluated, unrepaired, run.trigger);
       // Another process has deployed the stack since, which makes the failure obsolete.
       else if (blockage.evaluated.applied?.atMs !== applied.atMs) this.#scope.queue.add(run.name, run.trigger);
       return DONE;

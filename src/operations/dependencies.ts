@@ -9,7 +9,7 @@ import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { NodeConnection } from '../ports/node-connection.ts';
 import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
-import type { Receiver } from '../ports/receiver.ts';
+import type { HeartbeatMonitor, Receiver } from '../ports/receiver.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
 import type { StatusWriter } from '../ports/status-ref.ts';
@@ -88,6 +88,7 @@ export interface Dependencies extends NodePorts {
   readonly statusWriter?: StatusWriter;
   /** The receivers of notifications. Absent if the settings name none. */
   readonly receivers?: readonly Receiver[];
+  readonly heartbeat?: HeartbeatMonitor;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

@@ -21,3 +21,10 @@ export interface Receiver extends ReceiverFilter {
   /** Makes one attempt of at most 15 seconds and ignores the filter. Rejects only if `signal` aborts. */
   send(notification: Notification, signal?: AbortSignal): Promise<SendResult>;
 }
+
+/** A service that raises the alarm when the controller's pings stay away. */
+export interface HeartbeatMonitor {
+  readonly intervalMs: number;
+  /** Makes one attempt of at most 15 seconds. Rejects only if `signal` aborts. */
+  ping(signal: AbortSignal): Promise<SendResult>;
+}

@@ -136,7 +136,7 @@ describe('usage errors', () => {
     [['stack', 'scale', 'shop', 'web=-1'], /expected SERVICE=N/],
     [['stack', 'scale', 'shop', 'web=9999'], /at most 1000/],
     [['trust', 'accept', 'main'], /at least 12 hex digits/],
-    [['rollback', 'shop', '--to', 'main'], /full commit id/],
+    [['rollback', 'shop', '--to', 'main'], /takes a commit id/],
     [['schema', 'Stak'], /did you mean Stack\?/],
     [['explain', 'IMAGE_MISING'], /did you mean IMAGE_MISSING\?/],
     [['unlock', '--force'], /--force requires a stack/],

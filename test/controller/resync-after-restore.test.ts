@@ -1,9 +1,12 @@
-// Tests a resync during which a restore ends.
+// Tests what the controller reports about a stack while it is restored, and as its restore ends.
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
+import { Fault } from '../../src/core/fault.ts';
+import { acquireLeases } from '../../src/state/leases.ts';
 import type { RestoreRecord } from '../../src/state/records/restore.ts';
 import * as unfinished from '../../src/state/unfinished-restores.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
+import { OutageFleet } from './notifications/outage-fleet.ts';
 
 it('does not report the finished restore as a hold', async () => {
   const sim = new SimEnvironment();
@@ -29,4 +32,21 @@ it('does not report the finished restore as a hold', async () => {
   await sim.run(sim.clock.sleep(20_000));
   expect(list).toHaveReturnedWith([restore]);
   expect(deps.store.events({}).filter(({ reason }) => reason === 'Held')).toEqual([]);
+});
+
+it('reports neither a failure nor an outage while a restore has moved what the stack needs', async () => {
+  const fleet = new OutageFleet();
+  onTestFinished(() => fleet.dispose());
+  await fleet.install();
+  const { deps, world } = fleet.sim;
+  const restore = { id: 'r1', startedAtMs: 1, endedAtMs: 0, plan: { target: 'shop' } } as RestoreRecord;
+  const lease = acquireLeases(deps, ['shop']);
+  deps.state.request.restores.put('r1', restore);
+  world.failNext('resolve', new Fault('FILES_FAILED', 'the folder is gone'), 100);
+  fleet.push(fleet.shop({ version: 2 }));
+  world.remove('shop-web-1');
+  await fleet.pass(30_000);
+  expect([fleet.readReady()?.reason, fleet.readHealthy()?.status, fleet.take()]).toEqual(['Held', 'Unknown', []]);
+  expect(deps.store.events({}).filter(({ level }) => level !== 'info')).toEqual([]);
+  lease.release();
 });

@@ -17,12 +17,12 @@ export const JSON_CONTENT = { 'Content-Type': 'application/json' };
 
 /**
  * Follows no redirect, because the new address would get the credentials. Throws if there is no response. `results` has
- * the statuses to which this kind of receiver gives a meaning of its own.
+ * the statuses to which this kind of receiver gives a meaning of its own. Without a body, it sends a GET.
  */
 export async function post(
   url: URL,
   headers: Readonly<Record<string, string>>,
-  body: string,
+  body: string | undefined,
   attempt: Attempt,
   results: Readonly<Record<number, SendResult>> = {},
 ): Promise<SendResult> {
@@ -30,7 +30,13 @@ export async function post(
   const createError = (problem: string): Error => new SettingsError(`the server cannot be reached: ${problem}`);
   const trust = url.protocol === 'https:' ? await attempt.loadTrust() : {};
   const response = await openRequest(
-    { method: 'POST', url, headers: { 'User-Agent': 'windlass', ...headers }, body, signal },
+    {
+      method: body === undefined ? 'GET' : 'POST',
+      url,
+      headers: { 'User-Agent': 'windlass', ...headers },
+      body,
+      signal,
+    },
     { env, trust, timeoutMs: TIMEOUT_MS, createError },
   );
   try {

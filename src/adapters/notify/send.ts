@@ -1,13 +1,14 @@
 // Makes one attempt to deliver a notification with the sender of the receiver's kind, within a time limit.
 import { Fault } from '../../core/fault.ts';
 import type { Notification } from '../../core/notify/notification.ts';
-import type { ReceiverKind, ReceiverSettings } from '../../core/notify/receiver-settings.ts';
+import type { HeartbeatSettings, ReceiverKind, ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
 import { sendApprise } from './apprise.ts';
 import { Attempt, type Sender, SettingsError, TIMEOUT_MS } from './attempt.ts';
 import { sendDiscord, sendSlack } from './chat.ts';
 import { sendNtfy } from './ntfy.ts';
+import { post } from './post.ts';
 import { sendWebhook } from './webhook.ts';
 
 const SENDERS: Readonly<Record<ReceiverKind, Sender>> = {
@@ -25,9 +26,23 @@ export interface SendOptions extends Pick<Attempt, 'env' | 'nowMs'> {
 }
 
 /** Rejects only if `signal` aborts. */
-export async function sendNotification(
+export const sendNotification = (
   settings: ReceiverSettings,
   notification: Notification,
+  options: SendOptions,
+): Promise<SendResult> => makeAttempt(settings, (attempt) => SENDERS[settings.kind](notification, attempt), options);
+
+/** Rejects only if `signal` aborts. GET is the one method that every monitor accepts. */
+export const sendHeartbeat = (settings: HeartbeatSettings, options: SendOptions): Promise<SendResult> =>
+  makeAttempt(
+    { ...settings, name: 'heartbeat', kind: 'webhook' },
+    async (attempt) => post(await attempt.readHttpUrl(), {}, undefined, attempt),
+    options,
+  );
+
+async function makeAttempt(
+  settings: ReceiverSettings,
+  send: (attempt: Attempt) => Promise<SendResult>,
   { env, nowMs, signal, timeoutMs = TIMEOUT_MS }: SendOptions,
 ): Promise<SendResult> {
   const deadline = AbortSignal.timeout(timeoutMs);
@@ -38,7 +53,7 @@ export async function sendNotification(
     signal: AbortSignal.any([deadline, ...(signal ? [signal] : [])]),
   });
   try {
-    return await SENDERS[settings.kind](notification, attempt);
+    return await send(attempt);
   } catch (error) {
     signal?.throwIfAborted();
     // The operator can repair a file or the network, and then the message should still arrive.

@@ -18,9 +18,10 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
+import { completeCommitId } from './commit-ids.ts';
 
 export interface RollbackInput extends StackInput {
-  /** The target commit. By default, the previously deployed revision. */
+  /** The target commit, which may be abbreviated. By default, the previously deployed revision. */
   readonly to?: string | undefined;
 }
 
@@ -54,7 +55,8 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   const newest = await ctx.reader.read(await source.fetch());
   const rejection = await checkRevision(ctx, newest.revision.commit);
   if (rejection) throw rejection;
-  const { isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, to);
+  const commit = to && (await completeCommitId(ctx, stack, newest.revision.commit, to));
+  const { isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, commit);
   if (evaluation.kind === 'refused') throw evaluation.fault;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
 

@@ -1,7 +1,11 @@
 // Waits until a condition of a stack is true.
+
+import { ignoreFault } from '../../core/fault.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { findLastChange } from '../../operations/source/last-change.ts';
 import type { Call, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { findController } from '../system/controller-link.ts';
@@ -38,12 +42,23 @@ export async function waitForCondition(
   const { store, clock } = ctx.deps;
   let lastReportMs = clock.nowMs();
   const deadlineMs = clock.nowMs() + timeoutMs;
+  // `get` and `history` print the commit that is deployed, while a condition names the newest one, which may follow it.
+  let checked = '';
+  const isApplied = async (): Promise<boolean> => {
+    const applied = store.applied(stack);
+    if (!applied || revision === null || (type !== 'Ready' && type !== 'Healthy')) return false;
+    if ([applied.revision, applied.firstRevision].some((id) => id?.startsWith(revision))) return true;
+    if (checked === applied.revision) return false;
+    checked = applied.revision;
+    const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
+    return (await findLastChange(ctx.deps, fleet, stack, applied.revision))?.id.startsWith(revision) ?? false;
+  };
   for (;;) {
     const conditions = withLiveState(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));
     const matchesRevision = (condition: Condition): boolean =>
       revision === null || condition.revision.startsWith(revision);
     const found = conditions.find((condition) => condition.type === type);
-    if (found?.status === 'True' && matchesRevision(found)) return found;
+    if (found?.status === 'True' && (matchesRevision(found) || (await isApplied()))) return found;
     // A stall needs the operator. Give up early only for a given revision, or the stall might be an older one.
     const stalled = revision === null ? undefined : conditions.find((condition) => condition.type === 'Stalled');
     if (type === 'Ready' && stalled?.status === 'True' && matchesRevision(stalled)) return null;

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import { checkHeartbeat } from './heartbeat.ts';
 import { checkReceivers, hideReceiverUrls } from './notify.ts';
 import { checkReconcileSchedule } from './schedule.ts';
 
@@ -32,6 +33,7 @@ export async function readConfigFile(path: string | undefined): Promise<Controll
     const diagnostics = [
       ...checkReconcileSchedule(checked.value, checked.place),
       ...checkReceivers(checked.value, checked.place),
+      ...checkHeartbeat(checked.value, checked.place),
     ];
     if (diagnostics.length > 0) throw new InvalidConfig(diagnostics);
     return checked.value;

@@ -12,6 +12,7 @@ import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
+import { parseHeartbeat } from './heartbeat.ts';
 import { parseHostAccess } from './host-access.ts';
 import { findControllerOverlay, parseEngine, parseNodes } from './nodes.ts';
 import { parseReceivers } from './notify.ts';
@@ -68,6 +69,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseArchives(config),
     ...parseVault(config),
     ...parseReceivers(config),
+    ...parseHeartbeat(config),
     ...(config?.api?.publicUrl !== undefined && { publicUrl: config.api.publicUrl }),
     ...parseOverlay(flags, config),
     envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),

@@ -117,7 +117,7 @@ function* findEmailProblems({ url, from, to, starttls, passwordFile, caFile }: E
     };
 }
 
-/** Schema errors quote the key or value that they found, which under `notify` may be a secret URL with a typo. */
+/** Schema errors quote the key or value that they found, which under `notify` or `heartbeat` may be a secret URL with a typo. */
 export function hideReceiverUrls(document: unknown, diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const listQuotes = (value: unknown): string[] => [
     formatShortValue(value),
@@ -126,7 +126,8 @@ export function hideReceiverUrls(document: unknown, diagnostics: readonly Diagno
       ...listQuotes(item),
     ]),
   ];
-  const quotes = listQuotes((document as { notify?: unknown } | null)?.notify).filter((quote) => quote.includes('/'));
+  const { notify, heartbeat } = (document ?? {}) as { notify?: unknown; heartbeat?: unknown };
+  const quotes = [notify, heartbeat].flatMap(listQuotes).filter((quote) => quote.includes('/'));
   const hide = (text: string): string => quotes.reduce((rest, quote) => rest.replaceAll(quote, '[redacted]'), text);
   return diagnostics.map((diagnostic) => ({
     ...diagnostic,

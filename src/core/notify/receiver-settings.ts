@@ -30,3 +30,7 @@ export interface ReceiverSettings extends ReceiverFilter {
   readonly to?: readonly string[];
   readonly starttls?: boolean;
 }
+
+export interface HeartbeatSettings extends Pick<ReceiverSettings, 'url' | 'urlFile' | 'caFile'> {
+  readonly intervalMs: number;
+}

@@ -80,14 +80,12 @@ export function findServicesFinding(facts: StackFacts, open: Problem | undefined
   if (!open) return null;
   // What was about to be reported has turned out to be a stop on purpose, or can no longer be seen.
   const isMoot = !open.notified && healthy.reason !== 'Progressing';
-  if (!isMoot && (healthy.status !== 'True' || isRepairing)) return null;
-  return describeRecovery(
-    stack,
-    ready.status === 'True' ? 'recovered' : 'healthy again',
-    healthy,
-    open,
-    OUTAGE_DELAY_MS,
-  );
+  // The services that a failed deploy has broken may stay down, and belong to its problem.
+  const isJudged = healthy.reason === 'Progressing' || (healthy.status === 'False' && healthy.reason !== 'Stopped');
+  const isOver = healthy.status === 'True' || (isJudged && !facts.health.unrecovered);
+  if (!isMoot && (!isOver || isRepairing)) return null;
+  const summary = ready.status === 'True' ? 'recovered' : healthy.status === 'True' ? 'healthy again' : 'outage ended';
+  return describeRecovery(stack, summary, healthy, open, OUTAGE_DELAY_MS);
 }
 
 const describeFailure = (

@@ -11,16 +11,24 @@ import { isStoppedDeliberately } from './stop-grace.ts';
 export interface HealthRecord {
   /** The recent crashes of its containers, oldest first. */
   readonly crashes?: readonly Crash[] | undefined;
-  /** By service, when an unfinished deploy began to change it. It stays here until it has been healthy after that deploy. */
-  readonly unproven?: Readonly<Record<string, number>> | undefined;
+  /** The services that an unfinished deploy has changed, until they have been well for a while after it failed. */
+  readonly unproven?: Readonly<Record<string, Unproven>> | undefined;
   /** The replica counts that an unfinished deploy or `stack scale` has lowered. */
   readonly replicas?: Readonly<Record<string, number>> | undefined;
   /** The last known `healStoppedAfter`, because an invalid declaration has none. */
   readonly stopGraceMs?: number | undefined;
   readonly startingSinceMs?: number | undefined;
   readonly outage?: Outage | undefined;
+  /** The services that were down in an outage and have not been well since. They may be starting, or being replaced. */
+  readonly unrecovered?: readonly string[] | undefined;
   /** Whether the event log has the start of an outage, but not yet its end. */
   readonly hasEvent?: true | undefined;
+}
+
+interface Unproven {
+  /** When the deploy began to change the service. */
+  readonly sinceMs: number;
+  readonly wellSinceMs?: number;
 }
 
 export interface Outage {
@@ -35,6 +43,8 @@ export interface Outage {
 /** A container that is back at once is no news. */
 export const OUTAGE_DELAY_MS = 10_000;
 
+/** A new version that fails sooner than this has never worked. */
+const PROVEN_MS = 30_000;
 const EXIT_SIGKILL = 137;
 
 export interface HealthFacts {
@@ -73,9 +83,13 @@ export function judgeHealth(facts: HealthFacts): Verdict {
   const isOverdue = nowMs - (startingSinceMs ?? nowMs) >= facts.timeoutMs;
   const down = own.filter((problem) => isDown(problem) || (isOverdue && problem.state === 'starting'));
   const isCrashLoop = down.some(({ state }) => state === 'looping');
-  const unproven = Object.entries(record.unproven ?? {}).filter(
-    ([name]) => isDeploying || problems.some(({ service }) => service === name),
-  );
+  const unproven = Object.entries(record.unproven ?? {}).flatMap(([name, entry]): [string, Unproven][] => {
+    const { sinceMs, wellSinceMs = nowMs } = entry;
+    if (isDeploying || problems.some(({ service }) => service === name)) return [[name, { sinceMs }]];
+    return nowMs - wellSinceMs < PROVEN_MS ? [[name, { sinceMs, wellSinceMs }]] : [];
+  });
+  const wasDown = new Set([...(record.unrecovered ?? []), ...down.map(({ service }) => service)]);
+  const unrecovered = [...wasDown].filter((name) => problems.some(({ service }) => service === name));
   const describe = (selected: readonly ServiceProblem[]): string =>
     [...new Set(selected.map(({ message }) => message))].join('; ');
   const summarize = (): HealthSummary => {
@@ -93,9 +107,13 @@ export function judgeHealth(facts: HealthFacts): Verdict {
       ...record,
       unproven: unproven.length > 0 ? Object.fromEntries(unproven) : undefined,
       startingSinceMs,
+      unrecovered: unrecovered.length > 0 ? unrecovered : undefined,
       outage: down.length > 0 ? { sinceMs: nowMs, ...record.outage, isCrashLoop: isCrashLoop || undefined } : undefined,
     },
-    isProvisional: intended.length > 0 || problems.some(({ state }) => state === 'starting' || state === 'looping'),
+    isProvisional:
+      intended.length > 0 ||
+      unproven.some(([, { wellSinceMs }]) => wellSinceMs !== undefined) ||
+      problems.some(({ state }) => state === 'starting' || state === 'looping'),
   };
 }
 
@@ -128,7 +146,7 @@ function selectWithDependents(
 
 /** A deploy changes its services one by one, and an old container may fail by itself before its turn. */
 function isCausedByDeploy({ service, container }: ServiceProblem, { unproven }: HealthRecord): boolean {
-  const sinceMs = unproven?.[service];
+  const sinceMs = unproven?.[service]?.sinceMs;
   if (sinceMs === undefined) return false;
   if (!container?.detail || container.state === 'created') return true;
   const wasKilled = container.exitCode === EXIT_SIGKILL && !container.detail.oomKilled;

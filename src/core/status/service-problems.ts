@@ -96,7 +96,9 @@ function listSwarmProblems(
     const replicas = listReplicas(swarm, service, nowMs);
     const unready = replicas.filter((replica) => replica.state !== 'running');
     const isBetweenRuns = unready.length > 0 && unready.every(({ failures: [last] }) => last && !hasFailed(last));
-    if (isServer && state !== 'failed' && isBetweenRuns && mayBePeriodic(spec)) return loops;
+    // On Swarm, the default restart policy alone makes a service a server.
+    const isPeriodic = isServer && spec.ports.length === 0 && !spec.hasHealthcheck;
+    if (isPeriodic && isBetweenRuns && state !== 'failed') return loops;
     const isUnplaced = unready.some(({ task: { Status } }) => Status.State === 'pending' && Status.Err);
     const isDown = state === 'failed' || state === 'looping' || isUnplaced || replicas.length === 0;
     return [...report(isDown ? 'down' : isServer ? 'starting' : 'working', problem.message), ...loops];

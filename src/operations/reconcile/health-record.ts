@@ -26,7 +26,7 @@ export function expectReplicas(deps: Deps, stack: string, counts: Iterable<reado
 export function expectChanges(deps: Dependencies, { name, applied, diff, resolved }: EvaluatedStack): void {
   if (!applied || deps.store.attempt(name)?.operation === 'heal') return;
   const changes = diff.changes.filter((change) => change.service !== '' && !isSafeRepair(change));
-  const started = Object.fromEntries(changes.map(({ service }) => [service, deps.clock.nowMs()]));
+  const started = Object.fromEntries(changes.map(({ service }) => [service, { sinceMs: deps.clock.nowMs() }]));
   updateHealthRecord(deps, name, { unproven: { ...started, ...readHealthRecord(deps, name).unproven } });
   const lowered = applied.desired.services.flatMap((before): [string, number][] => {
     const replicas = resolved.desired.services.find((after) => after.name === before.name)?.replicas ?? 0;

@@ -23,15 +23,15 @@ export const command: Command = {
   drains: true,
   remote: true,
   flags: {
-    to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
+    to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (7 to 40 hex digits)' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     verbose: VERBOSE_FLAG,
   },
   async run({ io, json, flags, args, openServices, stop, call }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
-    if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
-      throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
+    if (target !== undefined && !/^[0-9a-f]{7,40}$/.test(target))
+      throw new UsageError(`--to takes a commit id of 7 to 40 hex digits, not ${target}`);
     const app = await openServices('state');
     let plan: RollbackPlan | undefined;
     const { result, details } = await app.deployments.rollback(

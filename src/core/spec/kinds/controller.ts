@@ -2,7 +2,7 @@
 import { type Static, Type } from 'typebox';
 import { FORGE_KINDS } from '../../forge/address.ts';
 import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
-import { Receiver } from './receiver.ts';
+import { Heartbeat, Receiver } from './receiver.ts';
 import { HostPath, StackReference } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
@@ -448,6 +448,7 @@ export const Controller = Type.Object(
     archives: Type.Optional(Archives),
     api: Type.Optional(Api),
     notify: Type.Optional(Type.Array(Receiver, { description: 'the receivers of notifications' })),
+    heartbeat: Type.Optional(Heartbeat),
   },
   { ...strict, title: 'Windlass Controller', description: 'The configuration of a controller (windlass.yaml).' },
 );

@@ -1,7 +1,7 @@
-// The schema of an entry of `notify` in windlass.yaml. Which keys go with which kind is checked when it is read.
+// The schemas of `heartbeat` and of an entry of `notify` in windlass.yaml. Which keys go together is checked when it is read.
 import { Type } from 'typebox';
 import { RECEIVER_KINDS } from '../../notify/receiver-settings.ts';
-import { Name, oneOf, strict } from './common.ts';
+import { Duration, Name, oneOf, strict } from './common.ts';
 
 const file = (description: string) => Type.Optional(Type.String({ pattern: '^[^\\u0000]{1,4096}$', description }));
 
@@ -67,4 +67,14 @@ export const Receiver = Type.Object(
     stacks: Type.Optional(Type.Array(Type.String({ minLength: 1 }), { description: 'names or globs of stacks' })),
   },
   { ...strict, description: 'a receiver of notifications' },
+);
+
+export const Heartbeat = Type.Object(
+  {
+    url: Type.Optional(Type.String({ pattern: '^https?://[^\\s]{1,2000}$', description: 'an http or https URL' })),
+    urlFile: file('a file with the http or https URL, instead of `url`'),
+    caFile: file('a PEM file with the CA certificates of the server; it replaces the default CAs'),
+    interval: Type.Optional({ ...Duration, default: '30s' }),
+  },
+  { ...strict, description: 'a URL that the controller requests for as long as reconciling works' },
 );

@@ -1,0 +1,56 @@
+// Finds the commit that an ID stands for, in each form in which another command prints it.
+import { Fault, ignoreFault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { findLastChange } from '../../operations/source/last-change.ts';
+
+const MAX_SEARCHED_RUNS = 1_000;
+/** Each of these costs a search of the repository's history. */
+const MAX_SEARCHED_CHANGES = 50;
+const MAX_SEARCHED_COMMITS = 100_000;
+
+function selectMatch(commits: Iterable<string>, prefix: string): string | undefined {
+  if (!/^[0-9a-f]{7,64}$/.test(prefix))
+    throw new Fault('USAGE', `${prefix} is not a commit ID of at least 7 hex digits`);
+  const [commit, other] = new Set([...commits].filter((id) => id.startsWith(prefix)));
+  if (other !== undefined) throw new Fault('USAGE', `${prefix} matches several commits; give more of its digits`);
+  return commit;
+}
+
+/** Finds a revision that was deployed successfully, by its own ID or by that of the change that it deployed. */
+export async function findDeployedRevision(
+  ctx: OperationContext,
+  stack: string,
+  prefix: string,
+): Promise<string | undefined> {
+  const { store, state } = ctx.deps;
+  const deploys = store
+    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
+    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback');
+  const deployed = [store.applied(stack), state.stack.previous.get(stack), ...deploys];
+  const revisions = [...new Set(deployed.flatMap((found) => found?.revision ?? []))];
+  const exact = selectMatch(revisions, prefix);
+  if (exact) return exact;
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
+  for (const revision of revisions.slice(0, MAX_SEARCHED_CHANGES))
+    if ((await findLastChange(ctx.deps, fleet, stack, revision))?.id.startsWith(prefix)) return revision;
+  return undefined;
+}
+
+/** Completes an abbreviated ID from the stack's runs, whose commits a force push may have left behind, or from the branch. */
+export async function completeCommitId(
+  ctx: OperationContext,
+  stack: string,
+  tip: string,
+  prefix: string,
+): Promise<string> {
+  const { store, source } = ctx.deps;
+  if (prefix.length >= tip.length) return prefix;
+  const known = store.runs({ stack, limit: MAX_SEARCHED_RUNS }).map(({ revision }) => revision);
+  const commit =
+    selectMatch(known, prefix) ?? selectMatch(await source.commitsSince(tip, null, MAX_SEARCHED_COMMITS), prefix);
+  if (commit) return commit;
+  throw new Fault('NOT_FOUND', `no commit of ${source.spec.ref} starts with ${prefix}`, {
+    data: { cure: `choose one from \`windlass history ${stack}\`` },
+  });
+}
