@@ -51,6 +51,16 @@ groups:
         annotations:
           summary: Stack {{ $labels.stack }} is not ready
 
+      - alert: WindlassStackUnhealthy
+        expr: |
+          max without (type, status, reason) (
+            windlass_stack_condition{type="Healthy", status="False", reason!="Stopped"}
+          )
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A service of stack {{ $labels.stack }} is down
+
       - alert: WindlassStackDrifted
         expr: |
           max without (type, status, reason) (windlass_stack_condition{type="Drifted", status="True"})

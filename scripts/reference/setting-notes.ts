@@ -159,6 +159,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     'api.publicUrl': "the dashboard's address, for links in notifications and behind a reverse proxy",
     'api.trustedProxies': 'the reverse proxies whose `X-Forwarded-For` [names the client](api.md#tls-and-reverse-proxies)',
     'api.sessionLifetime': ['how long a browser [stays signed in](api.md#sessions), up to 365d', '7d'],
+    'heartbeat.interval': ['the time between two [requests](notifications.md#heartbeat), from 1s to 24h', '30s'],
     ...under('api.oidc', {
       issuer: 'the address of the [OpenID Connect provider](api.md#openid-connect)',
       clientId: 'the ID under which Windlass is registered there',

@@ -28,6 +28,21 @@ tests:
           - exp_labels: { node: edge, severity: critical }
             exp_annotations: { summary: Node edge is unreachable }
 
+  - name: a service that is down alerts although its stack is held, unless it was stopped on purpose
+    interval: 1m
+    input_series:
+      - series: windlass_stack_condition{stack="shop",node="local",type="Healthy",status="False",reason="CrashLoop"}
+        values: "1x30"
+      - series: windlass_stack_condition{stack="wiki",node="local",type="Healthy",status="False",reason="Stopped"}
+        values: "1x30"
+      - { series: 'windlass_stack_held{stack="shop",node="local"}', values: "1x30" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: WindlassStackUnhealthy
+        exp_alerts:
+          - exp_labels: { stack: shop, node: local, severity: critical }
+            exp_annotations: { summary: A service of stack shop is down }
+
   - name: only an overdue or failing backup alerts
     interval: 1m
     input_series:

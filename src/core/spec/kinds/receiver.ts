@@ -74,7 +74,7 @@ export const Heartbeat = Type.Object(
     url: Type.Optional(Type.String({ pattern: '^https?://[^\\s]{1,2000}$', description: 'an http or https URL' })),
     urlFile: file('a file with the http or https URL, instead of `url`'),
     caFile: file('a PEM file with the CA certificates of the server; it replaces the default CAs'),
-    interval: Type.Optional({ ...Duration, default: '30s' }),
+    interval: Type.Optional(Duration),
   },
   { ...strict, description: 'a URL that the controller requests for as long as reconciling works' },
 );
