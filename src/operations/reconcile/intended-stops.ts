@@ -12,14 +12,14 @@ import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired } from '../guards/active-holds.ts';
 import { getActiveMove } from '../guards/quiesce-records.ts';
-import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
+import { isMovedHold, outlastsDeclaration } from './request-holds.ts';
 
-/** Returns the health of a stack that a hold keeps from running, or null. */
-export function findStoppingHold({ store, clock }: Dependencies, stack: string): HealthSummary | null {
+/** Returns the health of a stack that a hold keeps from running, or null. A move holds its stack before it stops it. */
+export function findStoppingHold({ store, clock }: Dependencies, stack: string, isWell: boolean): HealthSummary | null {
   const hold = store
     .holds(stack)
     .filter((hold) => isUnexpired(hold, clock.nowMs()))
-    .find((hold) => hold.kind === 'stopped' || hold.replacedBy || isMovedHold(hold) || isUnrestoredHold(hold));
+    .find((hold) => hold.kind === 'stopped' || (!isWell && (isMovedHold(hold) || outlastsDeclaration(hold))));
   if (!hold) return null;
   const detail = `${hold.kind === 'stopped' ? 'stopped manually' : 'held'}: ${hold.reason}`;
   return { state: 'failed', reason: 'Stopped', detail };

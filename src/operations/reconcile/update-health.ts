@@ -62,9 +62,6 @@ export function assessRunningStack(
 
 function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, record: HealthRecord): Verdict {
   const { stack } = applied;
-  const withoutOutage = { ...record, outage: undefined, startingSinceMs: undefined };
-  const held = findStoppingHold(deps, stack);
-  if (held) return { health: held, record: withoutOutage, isProvisional: false };
   const attempt = deps.store.attempt(stack);
   const verdict = judgeHealth({
     applied,
@@ -78,8 +75,15 @@ function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, recor
       isStoppedByOperation(deps, stack, problem) ||
       (trackStops(deps, applied, index, record.stopGraceMs ?? 0)?.services.has(problem.service) ?? false),
   });
-  const stopped = verdict.health.state === 'healthy' ? null : findStoppingOperation(deps, stack);
-  return stopped ? { health: stopped, record: withoutOutage, isProvisional: true } : verdict;
+  const isWell = verdict.health.state === 'healthy';
+  const held = findStoppingHold(deps, stack, isWell);
+  const stopped = held ?? (isWell ? null : findStoppingOperation(deps, stack));
+  if (!stopped) return verdict;
+  return {
+    health: stopped,
+    record: { ...record, outage: undefined, startingSinceMs: undefined },
+    isProvisional: !held,
+  };
 }
 
 /** Like `assessRunningStack`, for a caller that leaves the other conditions as they are. */
