@@ -1,5 +1,6 @@
 // Says what a request leaves for people to do once it has run. Signers read this before they sign, and in the outcome.
-import { getRequestTarget, listRequestTargets, type Request } from '../spec/kinds/request.ts';
+import { getRequestTarget, listRequestTargets, type Move, type Request } from '../spec/kinds/request.ts';
+import { getNodeName, getProjectName } from '../state/stack-id.ts';
 
 const describeHold = (stack: string): string =>
   `${stack} is then held at the restored state until a commit changes it, or \`windlass resume ${stack}\` is run on the controller's host.`;
@@ -20,21 +21,22 @@ export function describeAftermath(request: Request): readonly string[] {
       return [
         `${getRequestTarget(request)} then runs next to ${request.stack}. It is held until git declares it and \`windlass resume ${getRequestTarget(request)}\` is run on the controller's host.`,
       ];
-    case 'Move': {
-      const { stack, target, node } = request;
-      const differsFromGit = [
-        target,
-        request.archive,
-        request.vars,
-        request.ports,
-        request.integrate,
-        request.skipIntegration,
-      ].some(Boolean);
-      const settings = [target && `\`name: ${target}\``, node && `\`node: ${node}\``].filter(Boolean).join(' and ');
-      return [
-        `The old copy of ${stack} is then held. Set ${settings} in its stack.yaml, or the new copy gets no changes from git.`,
-        ...(differsFromGit ? [describeHold(getRequestTarget(request))] : []),
-      ];
-    }
+    case 'Move':
+      return describeMove(request);
   }
+}
+
+function describeMove(request: Move): readonly string[] {
+  const { stack, archive, vars, ports, integrate, skipIntegration } = request;
+  const target = getRequestTarget(request);
+  const isRenamed = getProjectName(target) !== getProjectName(stack);
+  const settings = [
+    ...(isRenamed ? [`\`name: ${getProjectName(target)}\``] : []),
+    ...(getNodeName(target) === getNodeName(stack) ? [] : [`\`node: ${getNodeName(target)}\``]),
+  ];
+  const differsFromGit = isRenamed || [archive, vars, ports, integrate, skipIntegration].some(Boolean);
+  return [
+    `The old copy is then held. Set ${settings.join(' and ')} in stack.yaml, or the new copy gets no changes from git.`,
+    ...(differsFromGit ? [describeHold(target)] : []),
+  ];
 }

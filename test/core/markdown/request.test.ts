@@ -62,6 +62,7 @@ it.each([
   [{ kind: 'Clone', stack: 'shop', target: 'copy' }, ['windlass resume copy']],
   [{ kind: 'Move', stack: 'shop', node: 'attic' }, ['node: attic']],
   [{ kind: 'Move', stack: 'shop', node: 'attic', vars: { A: 1 } }, ['node: attic', 'windlass resume shop@attic']],
+  [{ kind: 'Move', stack: 'shop@attic', target: 'mall@attic' }, ['name: mall', 'windlass resume mall@attic']],
   [{ kind: 'Purge', stack: 'shop' }, []],
 ])('says what is left to do after %j', (request, steps) => {
   expect(
