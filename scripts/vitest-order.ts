@@ -42,6 +42,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'contract/archive-store': 59,
   'e2e/backup': 56,
   'integration/trust': 56,
+  'integration/preview-fleet': 55,
   'e2e/drift': 55,
   'integration/job-runner': 55,
   'integration/nodes-files': 55,

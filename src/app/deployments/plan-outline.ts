@@ -2,6 +2,7 @@
 
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { Fault } from '../../core/fault.ts';
+import type { StackReview } from '../../core/plan/review.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Revision } from '../../core/state/revision.ts';
@@ -61,7 +62,10 @@ export interface PlanOutline {
   readonly byRequest: readonly string[];
   readonly handovers: readonly HandoverOutline[];
   readonly digest: string;
+  readonly reviews?: readonly NamedReview[] | undefined;
 }
+
+export type NamedReview = StackReview & { readonly name: string };
 
 /** Why a stack waits: for the stack `provider`, or for its deploy window. */
 export interface Waiting {

@@ -2,6 +2,7 @@
 
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { Fault } from '../../core/fault.ts';
+import type { StackReview } from '../../core/plan/review.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -50,6 +51,8 @@ export interface PlanResult {
   readonly pruneDigest: string;
   readonly refused: FaultSummary | null;
   readonly diagnostics: readonly Diagnostic[];
+  /** The risks and changed settings of each stack that has any. Absent if there are none. */
+  readonly reviews?: Readonly<Record<string, StackReview>>;
 }
 
 export const listUnknownOnNode = ({ unknown }: Pick<PlanView, 'unknown'>, node: string): readonly string[] =>
@@ -126,5 +129,8 @@ export function toPlanResult(view: PlanView): PlanResult {
     pruneDigest: view.prunePlan.digest,
     refused: view.rejection ? { code: view.rejection.code, message: view.rejection.message } : null,
     diagnostics: view.snapshot.fleet.diagnostics,
+    ...(view.reviews?.length
+      ? { reviews: Object.fromEntries(view.reviews.map(({ name, ...review }) => [name, review])) }
+      : {}),
   };
 }

@@ -26,6 +26,7 @@ import { requireNode } from '../nodes/node-fault.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
 import { HeadStart } from './head-start.ts';
 import { planNodes } from './plan-nodes.ts';
+import type { NamedReview } from './plan-outline.ts';
 import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
@@ -53,6 +54,8 @@ export interface PlanView extends SelectedWork {
   readonly handovers: readonly Handover[];
   /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
+  /** The stacks with risks or changed settings. Only `addReviews` sets it. */
+  readonly reviews?: readonly NamedReview[];
 }
 
 export interface PlanOptions {

@@ -5,6 +5,7 @@ import type { Detailed } from '../call.ts';
 import { createPlan, type PlanOptions, type PlanView, previewSteps } from './plan.ts';
 import { hasWork } from './plan-changes.ts';
 import { type PlanResult, toPlanResult } from './plan-result.ts';
+import { addReviews } from './plan-review.ts';
 import { type SavedPlan, savePlan } from './saved-plan.ts';
 
 export interface PlanInput extends Pick<PlanOptions, 'acceptedOnly'> {
@@ -29,7 +30,7 @@ export async function previewPlan(
   ctx: OperationContext,
   { stacks, node, steps, acceptedOnly }: PlanInput,
 ): Promise<Detailed<PlanResult, PlanDetails>> {
-  const view = await createPlan(ctx, stacks, { node, acceptedOnly });
+  const view = await addReviews(ctx, await createPlan(ctx, stacks, { node, acceptedOnly }));
   return {
     result: toPlanResult(view),
     details: {

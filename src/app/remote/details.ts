@@ -23,7 +23,7 @@ export interface SharedDiffDetails {
 type Entries<Value> = readonly { readonly name: string; readonly value: Value }[];
 
 export interface PlanDetailsJson
-  extends Pick<PlanOutline, 'snapshot' | 'unknown' | 'prunePlan' | 'byRequest' | 'handovers' | 'digest'> {
+  extends Pick<PlanOutline, 'snapshot' | 'unknown' | 'prunePlan' | 'byRequest' | 'handovers' | 'digest' | 'reviews'> {
   readonly evaluations: readonly StackOutline<FaultJson>[];
   /** Indexes of `evaluations`. */
   readonly work: readonly number[];
@@ -103,6 +103,7 @@ export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): 
       resource,
     })),
     digest: view.digest,
+    reviews: view.reviews,
     steps,
     hasWork,
   };

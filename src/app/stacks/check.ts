@@ -10,6 +10,7 @@ import type { CloneService } from '../clone/clone-service.ts';
 import type { TrustChanges } from '../clone/trust-changes.ts';
 import { createPlan, type PlanView } from '../deployments/plan.ts';
 import { type PlanResult, toPlanResult } from '../deployments/plan-result.ts';
+import { addReviews } from '../deployments/plan-review.ts';
 import type { CheckedRequest } from '../published/check-outcomes.ts';
 import { collectDiagnostics } from './validate.ts';
 
@@ -54,7 +55,7 @@ export async function checkPullRequest(
   const { snapshot, diagnostics: found, faults } = await collectDiagnostics(plan ? ctx : await withoutHost(ctx));
   const noCompose = faults.find(({ code }) => code === 'COMPOSE_MISSING');
   const diagnostics = noCompose ? [...found, describeMissingCompose(noCompose)] : found;
-  const view = plan ? await createPlan(ctx) : null;
+  const view = plan ? await addReviews(ctx, await createPlan(ctx)) : null;
   const ids = listRequestIds(snapshot);
   const trust = (await localClone?.listTrustChanges()) ?? [];
   const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));

@@ -34,11 +34,12 @@ function reportStack(view: PlanOutline, stack: PlanOutline['evaluations'][number
   const hold = view.held.get(name);
   const hasChanges = diff.changes.length > 0;
   const isDeployed = view.work.includes(stack);
-  if (!hasChanges && !isDeployed && diff.warnings.length === 0) return null;
+  const hasSettings = view.reviews?.some((review) => review.name === name && review.settings.length > 0) === true;
+  if (!hasChanges && !hasSettings && !isDeployed && diff.warnings.length === 0) return null;
   const notes = describeHooks(view, name);
   if (hold) notes.push(`Not applied: ${formatHold(hold)}`);
   if (isDeployed && !hasChanges) notes.push(`The deploy is only ${stack.attempt ? 'finished' : 'recorded'}.`);
-  return { name, outcome: hasChanges ? 'changed' : 'unchanged', diff, warnings: diff.warnings, notes };
+  return { name, outcome: hasChanges || hasSettings ? 'changed' : 'unchanged', diff, warnings: diff.warnings, notes };
 }
 
 function reportRemovals(view: PlanOutline): StackReport[] {
@@ -72,7 +73,10 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline):
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   const inSync = view.evaluations.length - stacks.length;
   const report = {
-    stacks: [...stacks, ...reportRemovals(view)],
+    stacks: [...stacks, ...reportRemovals(view)].map((stack) => ({
+      ...view.reviews?.find(({ name }) => name === stack.name),
+      ...stack,
+    })),
     diagnostics: [...snapshot.fleet.diagnostics, ...(rejection ? [toDiagnostic(rejection)] : [])],
     warnings,
   };

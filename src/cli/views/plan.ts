@@ -4,7 +4,8 @@ import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts'
 import type { HandoverOutline, PlanOutline, Waiting } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import { oneLine } from '../../core/escape-text.ts';
-import { formatStackDiff } from '../../core/plan/format.ts';
+import { formatField, formatStackDiff } from '../../core/plan/format.ts';
+import { RISK_LABELS, sortRisks } from '../../core/plan/review.ts';
 import { plural } from '../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
@@ -22,18 +23,21 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
   ];
   for (const diagnostic of sortDiagnosticsByPosition(view.snapshot.fleet.diagnostics))
     lines.push(formatDiagnostic(io, diagnostic), '');
+  lines.push(...formatRisks(io, view));
   let inSync = 0;
   for (const stack of [...view.evaluations].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     if (view.unknown.includes(stack.name)) continue;
     const hold = view.held.get(stack.name);
+    const settings = formatSettings(io, view, stack.name);
     if (stack.kind === 'invalid')
       for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
         lines.push(formatDiagnostic(io, diagnostic), '');
     else if (stack.kind === 'refused') {
-      if (stack.evaluated) lines.push(...paintDiff(io, formatStackDiff(stack.evaluated.diff)));
+      if (stack.evaluated) lines.push(...paintDiff(io, formatStackDiff(stack.evaluated.diff)), ...settings);
       lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
     } else if (stack.diff.changes.length === 0 && stack.diff.warnings.length === 0) {
-      inSync++;
+      if (settings.length > 0) lines.push(`${io.paint('bold', stack.name)}: settings changed`, ...settings, '');
+      else inSync++;
       if (view.work.includes(stack) && stack.attempt)
         lines.push(
           `${io.paint('bold', stack.name)}: finish the last deploy (wait until it is stable)`,
@@ -43,6 +47,7 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     } else
       lines.push(
         ...paintDiff(io, formatStackDiff(stack.diff)),
+        ...settings,
         ...formatHooks(io, view, stack.name),
         ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
         ...formatWaiting(io, view.waiting.get(stack.name)),
@@ -97,6 +102,19 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
   return lines.join('\n');
 }
 
+function formatRisks(io: Painter, { reviews = [] }: PlanOutline): string[] {
+  const lines = sortRisks(reviews).map(
+    ({ stack, kind, summary }) => `  ${io.paint('red', '!')} ${stack}, ${RISK_LABELS[kind]}: ${oneLine(summary)}`,
+  );
+  return lines.length === 0 ? [] : [io.paint('bold', 'Risks'), ...lines, ''];
+}
+
+function formatSettings(io: Painter, { reviews = [] }: PlanOutline, stack: string): string[] {
+  const settings = reviews.find(({ name }) => name === stack)?.settings ?? [];
+  if (settings.length === 0) return [];
+  return paintDiff(io, ['', '  ~ settings', ...settings.map((field) => `      ${formatField(field)}`)]).slice(1);
+}
+
 /** States when a stack is uninstalled if another stack takes over from it. Other uninstalls run last. */
 function formatHandover(view: PlanOutline, stack: string): string {
   const handover = view.handovers.find(({ predecessor: outgoing }) => outgoing.stack === stack);
@@ -147,6 +165,8 @@ function formatSummary(view: PlanOutline): string {
   ).length;
   if (view.unknown.length > 0) parts.push(`${view.unknown.length} unknown`);
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
+  const configured = view.reviews?.filter(({ settings }) => settings.length > 0).length ?? 0;
+  if (parts.length === 0 && configured > 0) parts.push(`new settings for ${plural(configured, 'stack')}`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }
 

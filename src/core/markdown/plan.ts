@@ -1,6 +1,7 @@
 // Formats a plan as Markdown, for `plan`, `check` and the comment on a pull request.
 import type { FieldChange, StackDiff } from '../diff/change.ts';
 import { formatChange, formatField, getChangeMark, SITUATIONS } from '../plan/format.ts';
+import { RISK_LABELS, type StackReview, sortRisks } from '../plan/review.ts';
 import { plural } from '../plural.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../spec/diagnostic.ts';
 import { code, codeBlock, joinBlocks, list, text } from './markdown.ts';
@@ -8,6 +9,9 @@ import { code, codeBlock, joinBlocks, list, text } from './markdown.ts';
 /** Markdown is made to be published, so only the values of these fields are shown. Others may be credentials. */
 const PUBLIC_FIELD =
   /^(?:image|restart|user|platform|privileged|read_only|network_mode|cpus|mem_\w+|stop_\w+|(?:ports|expose|cap_add|cap_drop)\..+|deploy\.resources\..+|volumes\.\d+\.(?:type|target|read_only)|healthcheck\.(?:interval|timeout|retries|start_\w+))$/;
+/** Of the settings, these may hold credentials. */
+const PRIVATE_SETTING = /^(?:hooks|jobs)\.[^ ]*\.(?:command|script|entrypoint|environment|http|if)(?:\.|$)/;
+const MAX_RISKS = 20;
 const MAX_DIAGNOSTICS = 20;
 const MAX_CHANGES = 50;
 const MAX_FIELDS = 20;
@@ -22,7 +26,7 @@ const HEADINGS = {
 };
 
 /** All texts are plain, and may be untrusted. */
-export interface StackReport {
+export interface StackReport extends Partial<StackReview> {
   readonly name: string;
   readonly outcome: keyof typeof HEADINGS;
   readonly diff?: Pick<StackDiff, 'situation' | 'changes'>;
@@ -54,9 +58,24 @@ function formatDiagnostic({ severity, code: name, summary, detail, help, place }
 export const formatDiagnosticsMarkdown = (diagnostics: readonly Diagnostic[]): string =>
   list(limitLines(sortDiagnosticsByPosition(diagnostics), MAX_DIAGNOSTICS, formatDiagnostic));
 
-function formatPublicField(field: FieldChange): string {
-  if (PUBLIC_FIELD.test(field.path)) return formatField(field);
+function formatPublicField(field: FieldChange, isPublic = PUBLIC_FIELD.test(field.path)): string {
+  if (isPublic) return formatField(field);
   return `${field.path}: ${field.before === null ? 'added' : field.after === null ? 'removed' : 'changed'}`;
+}
+
+function formatSettings(settings: readonly FieldChange[]): string {
+  const format = (field: FieldChange): string =>
+    `    ${formatPublicField(field, !PRIVATE_SETTING.test(field.path))}`.replaceAll(/[\r\n]/g, ' ');
+  return codeBlock(['~ settings', ...limitLines(settings, MAX_CHANGES, format, '    ')].join('\n'), 'diff');
+}
+
+function formatRisks(stacks: readonly StackReport[]): string | null {
+  const lines = limitLines(
+    sortRisks(stacks),
+    MAX_RISKS,
+    ({ stack, kind, summary }) => `${code(stack)}, **${RISK_LABELS[kind]}:** ${text(summary)}`,
+  );
+  return lines.length === 0 ? null : `#### Risks\n\n${list(lines)}`;
 }
 
 function formatChanges(changes: StackDiff['changes']): string {
@@ -75,17 +94,25 @@ function formatChanges(changes: StackDiff['changes']): string {
 const formatWarnings = (warnings: readonly string[]): string[] =>
   limitLines(warnings, MAX_DIAGNOSTICS, (warning) => `**Warning:** ${text(warning)}`);
 
-function formatStack({ name, outcome, diff, diagnostics = [], warnings = [], notes = [] }: StackReport): string {
+function formatHeading({ outcome, diff, settings = [] }: StackReport): string {
+  if (outcome !== 'changed') return HEADINGS[outcome];
+  if (diff?.changes.length) return SITUATIONS[diff.situation];
+  return settings.length > 0 ? 'settings changed' : 'may change';
+}
+
+function formatStack(report: StackReport): string {
+  const { name, diff, settings = [], diagnostics = [], warnings = [], notes = [] } = report;
   const items = [formatDiagnosticsMarkdown(diagnostics), list([...formatWarnings(warnings), ...notes.map(text)])];
   return joinBlocks([
-    `#### ${code(name)}: ${outcome === 'changed' && diff ? SITUATIONS[diff.situation] : HEADINGS[outcome]}`,
+    `#### ${code(name)}: ${formatHeading(report)}`,
     diff?.changes.length ? formatChanges(diff.changes) : null,
+    settings.length > 0 ? formatSettings(settings) : null,
     items.filter(Boolean).join('\n'),
   ]);
 }
 
 /** Renderers branch on these fields, which hold only our own words. */
-const ENUM_FIELDS = ['outcome', 'severity', 'situation', 'cause', 'repair', 'order'];
+const ENUM_FIELDS = ['outcome', 'severity', 'situation', 'cause', 'repair', 'order', 'kind'];
 
 /** Redact a report with this before formatting it: formatting splits a text into words, and so could split a secret. */
 export const mapTexts = <Report>(report: Report, map: (text: string) => string): Report =>
@@ -112,7 +139,9 @@ export function summarizePlan({ stacks, diagnostics }: PlanReport): string {
     const count = stacks.filter((stack) => stack.outcome === outcome).length;
     return count > 0 ? [`${plural(count, 'stack')} ${label}`] : [];
   });
-  return [...(errors > 0 ? [plural(errors, 'fleet error')] : []), ...parts].join(', ') || 'nothing to do';
+  const risks = stacks.flatMap((stack) => stack.risks ?? []).length;
+  const count = (total: number, noun: string): string[] => (total > 0 ? [plural(total, noun)] : []);
+  return [...count(errors, 'fleet error'), ...parts, ...count(risks, 'risk')].join(', ') || 'nothing to do';
 }
 
 export function formatPlanMarkdown(report: PlanReport): string {
@@ -122,6 +151,7 @@ export function formatPlanMarkdown(report: PlanReport): string {
     `### Plan: ${summarizePlan(report)}`,
     formatDiagnosticsMarkdown(report.diagnostics),
     list(formatWarnings(report.warnings)),
+    formatRisks(report.stacks),
     ...report.stacks.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1)).map(formatStack),
   ]);
 }

@@ -2,9 +2,11 @@
 import { isWithin } from '../paths.ts';
 import type { LoadedFleet } from '../spec/loaded.ts';
 import { dirname } from '../spec/repository-path.ts';
-import { findNotPreviewed } from './not-previewed.ts';
 
-const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [...stacks.keys(), ...broken.keys()];
+export const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [
+  ...stacks.keys(),
+  ...broken.keys(),
+];
 
 export const isDeclared = ({ stacks, broken }: LoadedFleet, name: string): boolean =>
   stacks.has(name) || broken.has(name);
@@ -23,7 +25,7 @@ export const identifyDeclaration = (fleet: LoadedFleet, name: string): string =>
     listWithProviders(fleet, name).map((next) => fleet.stacks.get(next)?.sourceDigest ?? fleet.broken.get(next)),
   );
 
-function listOwnedPaths(fleet: LoadedFleet, name: string, paths: readonly string[]): readonly string[] {
+export function listOwnedPaths(fleet: LoadedFleet, name: string, paths: readonly string[]): readonly string[] {
   const stack = fleet.stacks.get(name);
   if (!stack) {
     const folders = [...new Set(fleet.broken.get(name)?.flatMap(({ place }) => (place ? [dirname(place.file)] : [])))];
@@ -55,15 +57,8 @@ export function filterAffected(
   );
 }
 
-/** Lists the stacks that are added, changed or removed. One that a preview cannot load is selected by its paths. */
-export function listChangedStacks(
-  before: LoadedFleet,
-  after: LoadedFleet,
-  paths: readonly string[],
-): readonly string[] {
-  const isUncertain = findNotPreviewed([...after.diagnostics, ...[...after.broken.values()].flat()]) !== undefined;
-  const changed = [...new Set([...listDeclared(before), ...listDeclared(after)])]
+/** Lists the stacks that are added, changed or removed. */
+export const listChangedStacks = (before: LoadedFleet, after: LoadedFleet): readonly string[] =>
+  [...new Set([...listDeclared(before), ...listDeclared(after)])]
     .filter((name) => identifyDeclaration(before, name) !== identifyDeclaration(after, name))
     .sort();
-  return isUncertain ? filterAffected(changed, [before, after], paths) : changed;
-}

@@ -1,80 +1,173 @@
-// Predicts the desired state of a stack whose secrets stay closed. The deployed and the proposed revision are both
-// resolved with references in place of values. What is equal in the two is taken from the stored state, which was
-// resolved with the values.
+// Predicts the desired state of a stack whose secrets and host files stay closed. The proposed revision and an earlier
+// one are both resolved with placeholders. What is equal in the two is taken from the stored state of the earlier one,
+// which was resolved with the real values.
 import { digestDesired } from '../render/desired-digest.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { DesiredSwarm } from '../swarm/desired.ts';
 
-/** Matches no real digest or value. Otherwise a branch could replace a reference with a guess, and see if it is in sync. */
+/** Matches no real digest. Otherwise a branch could replace a placeholder with a guess, and see if it is in sync. */
 const UNKNOWN = '~unknown';
+/** Ends a value from the branch, so that it equals no private one. */
+export const UNCOMPARED = '\ufdd2';
 
-interface Versions<T> {
-  /** The stored state of the deployed revision. */
-  readonly applied: T;
-  /** The deployed revision, with closed secrets. */
+export interface Versions<T> {
+  /** The stored state of the earlier revision. */
+  readonly real: T;
+  /** The earlier revision, with placeholders. */
   readonly baseline: T;
   readonly proposed: T;
 }
 
+export interface RebaseFacts {
+  /** What the containers were last deployed from, which may be older than `real`. */
+  readonly deployed: Desired | undefined;
+  /** Whether git's files at or below a host path differ between the two revisions. */
+  readonly hasChanged: (path: string) => boolean;
+}
+
 const isEqual = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-function rebaseDigest<T extends string | undefined>({ applied, baseline, proposed }: Versions<T>): T | typeof UNKNOWN {
-  if (proposed === baseline) return applied;
-  return applied === baseline || proposed === undefined ? proposed : UNKNOWN;
-}
-
-function rebaseList<T>(lists: Versions<readonly T[]>, key: keyof T, rebase: (versions: Versions<T>) => T): T[] {
-  return lists.proposed.map((proposed) => {
-    const [applied, baseline] = [lists.applied, lists.baseline].map((list) =>
-      list.find((item) => item[key] === proposed[key]),
-    );
-    return applied && baseline ? rebase({ applied, baseline, proposed }) : proposed;
+/** Items that only the real state has, such as the services of a Compose file on the host, stay. */
+function rebaseList<T>(
+  { real, baseline, proposed }: Versions<readonly T[]>,
+  identify: (item: T, position: number) => unknown,
+  rebase: (versions: Versions<T>) => T,
+  add: (item: T) => T = (item) => item,
+): T[] {
+  const index = (list: readonly T[]) => new Map(list.map((item, position) => [identify(item, position), item]));
+  const [stored, before, after] = [index(real), index(baseline), index(proposed)];
+  const declared = [...after].flatMap(([id, item]) => {
+    const [realItem, baselineItem] = [stored.get(id), before.get(id)];
+    if (realItem !== undefined && baselineItem !== undefined)
+      return [rebase({ real: realItem, baseline: baselineItem, proposed: item })];
+    return isEqual(item, baselineItem) ? [] : [add(item)];
   });
+  return [...declared, ...[...stored].flatMap(([id, item]) => (before.has(id) || after.has(id) ? [] : [item]))];
 }
 
-const select = <T, K extends keyof T>({ applied, baseline, proposed }: Versions<T>, key: K): Versions<T[K]> => ({
-  applied: applied[key],
+const select = <T, K extends keyof T>({ real, baseline, proposed }: Versions<T>, key: K): Versions<T[K]> => ({
+  real: real[key],
   baseline: baseline[key],
   proposed: proposed[key],
 });
 
-function rebaseService(versions: Versions<DesiredService>): DesiredService {
-  const { applied, baseline, proposed } = versions;
-  const keys = Object.keys(proposed) as (keyof DesiredService)[];
-  const unchanged = keys.filter((key) => key in applied && isEqual(proposed[key], baseline[key]));
-  const fields = Object.keys({ ...applied.fields, ...proposed.fields }).flatMap((path) => {
-    const value = rebaseDigest<string | undefined>(select(select(versions, 'fields'), path));
-    return value === undefined ? [] : [[path, value]];
+/** Takes each property from the real state unless the branch changes it. */
+function mergeProperties<T extends object>({ real, baseline, proposed }: Versions<T>): T {
+  const keys = Object.keys({ ...real, ...proposed }) as (keyof T)[];
+  const entries = keys.map((key) => [key, isEqual(proposed[key], baseline[key]) ? real[key] : proposed[key]]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as T;
+}
+
+/** The service matches no container, whatever its definition. */
+export const withUnknownHash = (service: DesiredService): DesiredService => ({
+  ...service,
+  hash: UNKNOWN,
+  definition: service.definition && UNKNOWN,
+  digest: UNKNOWN,
+  otherHashes: [],
+});
+
+function rebaseFields(
+  { real, baseline, proposed }: Versions<DesiredService['fields']>,
+  deployed: DesiredService['fields'],
+): DesiredService['fields'] {
+  const entries = Object.keys({ ...real, ...proposed }).map((path) => {
+    const [before, after] = [baseline[path], proposed[path]];
+    if (after === before) return [path, real[path]];
+    const isPublic = real[path] === before && (deployed[path] ?? before) === before;
+    return [path, isPublic || after === undefined ? after : after + UNCOMPARED];
   });
-  const { digest: _digest, otherHashes: _otherHashes, ...rest } = proposed;
-  const rebased = {
-    ...rest,
-    ...Object.fromEntries(unchanged.map((key) => [key, applied[key]])),
-    fields: Object.fromEntries(fields),
-    mounts: rebaseList(select(versions, 'mounts'), 'target', (mount) => ({
-      ...mount.proposed,
-      digest: rebaseDigest(select(mount, 'digest')),
-    })),
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+}
+
+/** `rename` gives the real name of a network or volume. */
+function withRealNames(service: DesiredService, rename: (name: string) => string): DesiredService {
+  const volumeAt = Object.entries(service.volumeAt ?? {}).map(([target, name]) => [target, rename(name)]);
+  return {
+    ...service,
+    networks: service.networks.map((network) => ({ ...network, name: rename(network.name) })),
+    volumes: service.volumes.map(rename),
+    volumeAt: Object.fromEntries(volumeAt),
+  };
+}
+
+function rebaseService(versions: Versions<DesiredService>, { deployed }: RebaseFacts): DesiredService {
+  const { real, baseline, proposed } = versions;
+  const deployedFields = deployed?.services.find(({ name }) => name === real.name)?.fields ?? {};
+  const rebased: DesiredService = {
+    ...mergeProperties(versions),
+    fields: rebaseFields(select(versions, 'fields'), deployedFields),
+    mounts: rebaseList(
+      select(versions, 'mounts'),
+      ({ target }) => target,
+      (mount) => {
+        const isGuess = mount.proposed.digest !== mount.baseline.digest && mount.real.digest !== mount.baseline.digest;
+        return { ...mergeProperties(mount), ...(isGuess ? { digest: UNKNOWN } : {}) };
+      },
+    ),
+    ports: isEqual(proposed.ports, baseline.ports)
+      ? real.ports
+      : proposed.ports.map((port) => real.ports[baseline.ports.findIndex((other) => isEqual(other, port))] ?? port),
   };
   const isSame = proposed.hash === baseline.hash && proposed.definition === baseline.definition;
-  if (isSame) return { ...rebased, digest: applied.digest, otherHashes: applied.otherHashes } as DesiredService;
-  return { ...rebased, hash: UNKNOWN, definition: proposed.definition && UNKNOWN, digest: UNKNOWN, otherHashes: [] };
+  if (!isSame) return withUnknownHash(rebased);
+  return { ...rebased, digest: real.digest, otherHashes: real.otherHashes } as DesiredService;
+}
+
+/** A placeholder hides that a mount or a build takes files from git, but the real state has their paths. */
+function markChangedFiles(
+  service: DesiredService,
+  { real, baseline }: Versions<Desired>,
+  { hasChanged }: RebaseFacts,
+): DesiredService {
+  const [stored, before] = [real, baseline].map(({ services }) => services.find(({ name }) => name === service.name));
+  const changed = (stored?.mounts ?? []).filter(
+    ({ source, target }) => !before?.mounts.some((mount) => mount.target === target) && hasChanged(source),
+  );
+  const mounts = service.mounts.map((mount) => (changed.includes(mount) ? { ...mount, digest: UNKNOWN } : mount));
+  const context = stored?.build?.context;
+  if (service.build && context !== undefined && context !== before?.build?.context && hasChanged(context))
+    return withUnknownHash({ ...service, mounts, build: { ...service.build, digest: UNKNOWN } });
+  const isRecreated = changed.some(({ onChange }) => onChange.kind === 'recreate');
+  return isRecreated ? withUnknownHash({ ...service, mounts }) : { ...service, mounts };
 }
 
 function rebaseResource<T extends { readonly hash: string }>(versions: Versions<T>): T {
-  const { applied, baseline, proposed } = versions;
-  if (proposed.hash === baseline.hash) return isEqual(proposed, baseline) ? applied : proposed;
-  return applied.hash === baseline.hash || proposed.hash === '' ? proposed : { ...proposed, hash: UNKNOWN };
+  const { real, baseline, proposed } = versions;
+  if (proposed.hash === baseline.hash) return mergeProperties(versions);
+  if (real.hash === baseline.hash) return proposed;
+  return { ...mergeProperties(versions), hash: proposed.hash === '' ? '' : UNKNOWN };
 }
 
-export function rebaseDesired(versions: Versions<Desired>): Desired {
-  const { applied, baseline, proposed } = select(versions, 'swarm');
+export function rebaseDesired(versions: Versions<Desired>, facts: RebaseFacts): Desired {
+  const { real, baseline, proposed } = versions;
+  const networks = rebaseList(select(versions, 'networks'), ({ key }) => key, rebaseResource);
+  const volumes = rebaseList(select(versions, 'volumes'), ({ key }) => key, rebaseResource);
+  const realNames = new Map(
+    (['networks', 'volumes'] as const).flatMap((kind) =>
+      baseline[kind].map(({ key, name }) => [name, real[kind].find((other) => other.key === key)?.name] as const),
+    ),
+  );
+  const services = rebaseList(
+    select(versions, 'services'),
+    ({ name }) => name,
+    (service) => rebaseService(service, facts),
+    (service) => {
+      const deployed = facts.deployed?.services.find(({ name }) => name === service.name)?.fields ?? {};
+      const fields = rebaseFields({ real: {}, baseline: {}, proposed: service.fields }, deployed);
+      return withUnknownHash({ ...service, fields });
+    },
+  ).map((service) => withRealNames(markChangedFiles(service, versions, facts), (name) => realNames.get(name) ?? name));
+  const swarm =
+    real.swarm && baseline.swarm && proposed.swarm && rebaseSwarm(real.swarm, baseline.swarm, proposed.swarm);
   const rebased = {
-    ...versions.proposed,
-    ...(applied && baseline && proposed ? { swarm: rebaseSwarm(applied, baseline, proposed) } : {}),
-    services: rebaseList(select(versions, 'services'), 'name', rebaseService),
-    networks: rebaseList(select(versions, 'networks'), 'key', rebaseResource),
-    volumes: rebaseList(select(versions, 'volumes'), 'key', rebaseResource),
+    ...proposed,
+    ...(swarm ? { swarm } : {}),
+    // A host file that only the branch stops using is not lost.
+    hostInputs: [...new Set([...(real.hostInputs ?? []), ...(proposed.hostInputs ?? [])])],
+    services: services.sort((a, b) => (a.name < b.name ? -1 : 1)),
+    networks,
+    volumes,
   };
   return { ...rebased, ...digestDesired(rebased) };
 }
@@ -83,36 +176,39 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
+/** The parts of a service's spec in which an operator or an earlier revision may have left a secret. */
+const FREE_TEXT = /^services\/.*\/(?:Env|Args|Command|Test|Labels|Options)(?:\/|$)/;
+
 /** Identifies an entry of a list across revisions, so that inserting one does not make the others look changed. */
-function identify(field: string, item: unknown, position: number): unknown {
-  if (field === 'Env') return String(item).split('=')[0];
+function identify(path: string, item: unknown, position: number): unknown {
+  if (path.endsWith('/Env')) return String(item).split('=')[0];
   if (!isObject(item)) return position;
   if (isObject(item['File'])) return item['File']['Name'];
+  if (path.endsWith('/Mounts')) return item['Target'];
   return 'key' in item ? `${item['kind']} ${item['key']}` : position;
 }
 
-function rebase(field: string, applied: unknown, baseline: unknown, proposed: unknown): unknown {
-  if (isEqual(applied, baseline)) return proposed;
-  if (isEqual(proposed, baseline)) return applied;
-  if (Array.isArray(proposed) && Array.isArray(applied) && Array.isArray(baseline))
-    return proposed.map((item, position) => {
-      const id = identify(field, item, position);
-      const [stored, before] = [applied, baseline].map((list) =>
-        list.find((other, otherPosition) => identify(field, other, otherPosition) === id),
-      );
-      return rebase(field, stored, before, item);
-    });
-  if (isObject(proposed) && isObject(applied) && isObject(baseline))
-    return Object.fromEntries(
-      Object.entries(proposed).map(([key, value]) => [key, rebase(key, applied[key], baseline[key], value)]),
+function rebaseSpec(path: string, real: unknown, baseline: unknown, proposed: unknown): unknown {
+  if (isEqual(proposed, baseline)) return real;
+  if (Array.isArray(proposed))
+    return rebaseList<unknown>(
+      { real: [real ?? []].flat(), baseline: [baseline ?? []].flat(), proposed },
+      (item, position) => identify(path, item, position),
+      (item) => rebaseSpec(path, item.real, item.baseline, item.proposed),
+      (item) => rebaseSpec(path, undefined, undefined, item),
     );
-  if (typeof proposed !== 'string') return proposed;
-  return field === 'Env' ? `${proposed.split('=')[0]}=${UNKNOWN}` : UNKNOWN;
+  if (isObject(proposed)) {
+    const [stored, before] = [isObject(real) ? real : {}, isObject(baseline) ? baseline : {}];
+    const entries = Object.keys({ ...stored, ...proposed }).map((key) => [
+      key,
+      rebaseSpec(path === '' ? key : `${path}/${key}`, stored[key], before[key], proposed[key]),
+    ]);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  }
+  const mayBeGuess = real !== baseline || FREE_TEXT.test(path);
+  return typeof proposed === 'string' && mayBeGuess ? proposed + UNCOMPARED : proposed;
 }
 
-/**
- * Predicts the specs of a Swarm stack whose secrets stay closed, by the same rule as for its Compose services: what the
- * deployed and the proposed revision have in common is taken from the stored state.
- */
-const rebaseSwarm = (applied: DesiredSwarm, baseline: DesiredSwarm, proposed: DesiredSwarm): DesiredSwarm =>
-  rebase('', applied, baseline, proposed) as DesiredSwarm;
+/** Predicts the specs of a Swarm stack by the same rule as its Compose services. */
+const rebaseSwarm = (real: DesiredSwarm, baseline: DesiredSwarm, proposed: DesiredSwarm): DesiredSwarm =>
+  rebaseSpec('', real, baseline, proposed) as DesiredSwarm;

@@ -44,7 +44,7 @@ export async function readMergedChange(
   const reader = new FleetReader(ctx.deps);
   const [before, after] = [(await reader.read(base)).fleet, (await reader.read(commit)).fleet];
   // Other pull requests may have been merged since `base`.
-  const changed = filterAffected(listChangedStacks(before, after, changedPaths), [before, after], changedPaths);
+  const changed = filterAffected(listChangedStacks(before, after), [before, after], changedPaths);
   const stacks = changed.map((name) => ({
     name,
     declaration: identifyDeclaration(after, name),

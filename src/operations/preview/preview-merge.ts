@@ -1,8 +1,12 @@
 // Plans what the controller would do after the merge of a pull request, using only the restricted ports.
 
-import type { PlanReport } from '../../core/markdown/plan.ts';
-import { isDeclared, listChangedStacks } from '../../core/preview/changed-stacks.ts';
+import { resolve } from 'node:path';
+import { mapTexts, type PlanReport, type StackReport } from '../../core/markdown/plan.ts';
+import { listSettingChanges } from '../../core/plan/setting-changes.ts';
+import { isDeclared, listChangedStacks, listDeclared, listOwnedPaths } from '../../core/preview/changed-stacks.ts';
 import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed.ts';
+import { Placeholders } from '../../core/preview/placeholders.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
 import { planPrune } from '../lifecycle/prune-plan.ts';
@@ -10,52 +14,115 @@ import type { SectionInput } from '../pull-requests/section.ts';
 import { getEvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 import { mergeInMemory } from './merged-source.ts';
+import { PlaceholderPorts } from './placeholder-ports.ts';
 import { PreviewNodes } from './preview-nodes.ts';
-import { reportNotPreviewed, reportRemoval, reportStack } from './report-stack.ts';
+import { addSettings, reportNotPreviewed, reportRemoval, reportStack } from './report-stack.ts';
 import { restrictDependencies } from './restricted-ports.ts';
+import { usesChangedFile } from './tracked-inputs.ts';
 
 const MAX_CHANGED_PATHS = 5_000;
-const MAX_STACKS = 30;
+const MAX_STACKS = 100;
 
 /** Returns null if no stack changes. Throws NOT_PREVIEWED if nothing can be previewed. */
 export async function previewMerge(input: SectionInput): Promise<PlanReport | null> {
-  const { ctx, snapshot: current, changedPaths, signal } = input;
+  const { ctx, snapshot: current, head, changedPaths, signal } = input;
   if (changedPaths.length > MAX_CHANGED_PATHS) throw notPreviewed('the pull request changes more than 5,000 files');
   const merge = await mergeInMemory({ ...input, target: current.listing });
   const deps = restrictDependencies(ctx.deps, merge.source, signal);
-  const reader = new FleetReader(deps);
+  // What one comment shows of the placeholders must not help the next commit.
+  const placeholders = new Placeholders(`${deps.state.controller.salt.get()} ${head}`);
+  const scope = { placeholders, source: deps.source, listing: await deps.source.list(merge.commit) };
+  const { hostFiles, providers, guessed } = new PlaceholderPorts(ctx.deps, scope);
+  const reader = new FleetReader({ ...deps, hostFiles, providers });
+  // The tracked branch gets the same placeholders, so that only the pull request's own effects differ.
+  const before = (await reader.read(current.revision.commit)).fleet;
   const snapshot = await reader.read(merge.commit);
   const { fleet } = snapshot;
-  const known = new Set(current.fleet.diagnostics.map((diagnostic) => JSON.stringify(diagnostic)));
+  const known = new Set([...current.fleet.diagnostics, ...before.diagnostics].map((item) => JSON.stringify(item)));
   const diagnostics = fleet.diagnostics.filter((diagnostic) => !known.has(JSON.stringify(diagnostic)));
   const denied = findNotPreviewed(diagnostics);
   if (denied) throw notPreviewed(denied.summary);
-  const changed = listChangedStacks(current.fleet, fleet, changedPaths);
-  if (changed.length + diagnostics.length === 0) return null;
+  const { declared, removed, configured, unloadable } = selectStacks(input, before, fleet);
+  if ([declared, removed, configured, unloadable, diagnostics].every(({ length }) => length === 0)) return null;
 
-  const declared = changed.filter((name) => isDeclared(fleet, name));
-  const removed = changed.filter((name) => !isDeclared(fleet, name));
-  const selected = declared.slice(0, MAX_STACKS);
-  const nodes = new PreviewNodes(ctx, deps, reader, signal);
-  const { evaluations, unreachable } = await nodes.evaluate(selected, snapshot);
-
-  const isIncomplete = declared.length > evaluations.filter(getEvaluatedStack).length;
-  const inventory = listInventory(deps);
-  const { guard } = planPrune(fleet, inventory, deps.settings.pruneLimit);
-  return {
+  const nodes = new PreviewNodes(ctx, deps, reader, scope, signal);
+  const { evaluations, unreachable } = await nodes.evaluate(declared.slice(0, MAX_STACKS), snapshot);
+  const isIncomplete = declared.length + unloadable.length > evaluations.filter(getEvaluatedStack).length;
+  const isGuessed = (path: string): boolean => guessed.has(resolve(hostFiles.overlay ?? '/', path));
+  const context = { deps, nodes, placeholders, isGuessed, isIncomplete };
+  const stacks: readonly StackReport[] = [
+    ...evaluations.map((evaluation) => reportStack(context, evaluation)),
+    ...configured.map((name): StackReport => ({ name, outcome: 'unchanged' })),
+    ...unloadable.map((name) => reportNotPreviewed(name, 'it cannot be loaded without its private files')),
+    ...unreachable.map((name) => reportNotPreviewed(name, `node ${getNodeName(name)} is unreachable`)),
+    ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),
+  ];
+  const findPrediction = (name: string) => {
+    const evaluated = evaluations.flatMap((item) => (item.name === name && getEvaluatedStack(item)) || [])[0];
+    return evaluated && nodes.findPrediction(evaluated);
+  };
+  const inventory = new Map(listInventory(deps).map((applied) => [applied.stack, applied]));
+  const { guard } = planPrune(fleet, [...inventory.values()], deps.settings.pruneLimit);
+  const report = {
     diagnostics,
     warnings:
       guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
     stacks: [
-      ...evaluations.map((item) => reportStack({ deps, baselines: nodes.baselines, isIncomplete }, item)),
-      ...unreachable.map((name) => reportNotPreviewed(name, `node ${getNodeName(name)} is unreachable`)),
-      ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),
-      ...removed.map((name) =>
-        reportRemoval(
-          name,
-          inventory.find(({ stack }) => stack === name),
-        ),
-      ),
+      ...stacks.map((stack) => addSettings(deps, stack, { before, after: fleet }, findPrediction(stack.name))),
+      ...removed.map((name) => reportRemoval(name, inventory.get(name))),
     ],
+  };
+  return mapTexts(report, (text) => placeholders.explain(text));
+}
+
+interface Selection {
+  /** The stacks to evaluate. */
+  readonly declared: readonly string[];
+  readonly removed: readonly string[];
+  /** Only settings change that neither Compose nor the engine has to check. */
+  readonly configured: readonly string[];
+  /** The controller loads these, but placeholders do not suffice for that. */
+  readonly unloadable: readonly string[];
+}
+
+function selectStacks(
+  { ctx, snapshot, changedPaths }: SectionInput,
+  before: LoadedFleet,
+  after: LoadedFleet,
+): Selection {
+  const real = snapshot.fleet;
+  const changed = new Set(listChangedStacks(before, after));
+  const isTouched = (fleet: LoadedFleet, name: string): boolean => listOwnedPaths(fleet, name, changedPaths).length > 0;
+  const listErrors = ({ broken }: LoadedFleet, name: string): string =>
+    JSON.stringify(broken.get(name)?.map(({ code, summary }) => [code, summary]));
+  const unloadable = [...real.stacks.keys()].filter(
+    (name) =>
+      !before.stacks.has(name) &&
+      !after.stacks.has(name) &&
+      listErrors(before, name) === listErrors(after, name) &&
+      (changed.has(name) || isTouched(real, name)),
+  );
+  const configured: string[] = [];
+  for (const name of listDeclared(after)) {
+    const [old, stack] = [before.stacks.get(name), after.stacks.get(name)];
+    const settings = old && stack ? listSettingChanges(old, stack) : [];
+    const deployed = ctx.deps.store.applied(name)?.desired;
+    if (
+      settings.some(({ path }) => /^(?:hooks|jobs|backup|adopt|onDataLeft)/.test(path)) ||
+      // A stack that stays invalid in the same way has not changed, and must still not pass.
+      (!stack && !real.stacks.has(name) && isTouched(after, name)) ||
+      (stack &&
+        (deployed?.hasPrivateEnv || deployed?.hostInputs) &&
+        usesChangedFile(ctx.deps.settings, deployed, changedPaths))
+    )
+      changed.add(name);
+    else if (settings.length > 0 && !changed.has(name)) configured.push(name);
+  }
+  const names = [...changed].filter((name) => !unloadable.includes(name)).sort();
+  return {
+    declared: names.filter((name) => isDeclared(after, name)),
+    removed: names.filter((name) => !isDeclared(after, name)),
+    configured,
+    unloadable,
   };
 }

@@ -1,17 +1,17 @@
 // Evaluates the stacks of a preview on their own nodes, each through restricted ports.
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
-import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listOutgoingStacks } from '../lifecycle/prune.ts';
 import { StackEvaluator } from '../reconcile/evaluator.ts';
 import type { FleetAccess } from '../reconcile/node-handover.ts';
-import type { StackEvaluation } from '../resolve/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { createNode } from '../runtime/node.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
-import { PreviewResolver } from './preview-resolver.ts';
+import type { PlaceholderScope } from './placeholder-ports.ts';
+import { type Prediction, PreviewResolver } from './preview-resolver.ts';
 import { restrictNodePorts } from './restricted-ports.ts';
 
 interface PreviewNode {
@@ -23,25 +23,34 @@ export class PreviewNodes implements FleetAccess {
   readonly deps: Dependencies;
   readonly reader: FleetReader;
   readonly #unrestricted: OperationContext;
+  readonly #scope: PlaceholderScope;
   readonly #signal: AbortSignal;
   readonly #nodes = new Map<string, PreviewNode>();
 
-  constructor(unrestricted: OperationContext, restricted: Dependencies, reader: FleetReader, signal: AbortSignal) {
+  constructor(
+    unrestricted: OperationContext,
+    restricted: Dependencies,
+    reader: FleetReader,
+    scope: PlaceholderScope,
+    signal: AbortSignal,
+  ) {
     this.deps = restricted;
     this.reader = reader;
     this.#unrestricted = unrestricted;
+    this.#scope = scope;
     this.#signal = signal;
   }
 
-  get baselines(): ReadonlyMap<string, Desired> {
-    return new Map([...this.#nodes.values()].flatMap(({ resolver }) => [...resolver.baselines]));
+  findPrediction({ name, resolved }: EvaluatedStack): Prediction | undefined {
+    return this.#nodes.get(getNodeName(name))?.resolver.predictions.get(resolved.desired);
   }
 
   forNode(node: string): PreviewNode {
     const known = this.#nodes.get(node);
     if (known) return known;
-    const deps = { ...this.deps, ...restrictNodePorts(this.#unrestricted.forNode(node).deps, this.#signal), node };
-    const created = { deps, resolver: new PreviewResolver(deps, this.reader) };
+    const real = this.#unrestricted.forNode(node).deps;
+    const deps = { ...this.deps, ...restrictNodePorts(real, this.#signal), node };
+    const created = { deps, resolver: new PreviewResolver(real, deps, this.reader, this.#scope) };
     this.#nodes.set(node, created);
     return created;
   }

@@ -1,28 +1,58 @@
-// Resolves stacks for a preview: secrets stay closed, and the result can still be compared with the live containers.
+// Resolves stacks for a preview: secrets and host files stay closed, and the result can still be compared with the live
+// containers.
+import { Fault } from '../../core/fault.ts';
+import { listChangedFiles } from '../../core/plan/changed-files.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
-import { rebaseDesired } from '../../core/preview/rebase-desired.ts';
+import type { FieldSources } from '../../core/preview/publish-fields.ts';
+import { rebaseDesired, withUnknownHash } from '../../core/preview/rebase-desired.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { type ResolveOptions, Resolver } from '../resolve/resolver.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { listUnknowns, type Unknowns } from './list-unknowns.ts';
+import type { PlaceholderScope } from './placeholder-ports.ts';
+import { PlaceholderResolve, type PlaceholderRevision } from './placeholder-resolve.ts';
+import { containsChange } from './tracked-inputs.ts';
 
 /** The diff has one entry per container, and the conflict check one per port. */
 const MAX_CONTAINERS = 1_000;
 const MAX_PORTS = 2_000;
 
-export class PreviewResolver extends Resolver {
-  /** By stack, the deployed revision as git alone describes it. */
-  readonly baselines = new Map<string, Desired>();
-  readonly #deps: Dependencies;
-  readonly #reader: FleetReader;
+/** How the desired state of a stack was predicted. */
+export interface Prediction extends FieldSources, Unknowns {
+  readonly proposed: PlaceholderRevision;
+  readonly baseline: PlaceholderRevision | undefined;
+}
 
-  constructor(restricted: Dependencies, reader: FleetReader) {
+/** A state that the controller resolved with the real values, and the same revision with placeholders. */
+interface Reference {
+  readonly real: Desired;
+  readonly baseline: PlaceholderRevision;
+  readonly resolve: PlaceholderResolve;
+}
+
+/** These errors hold whatever the files that were not read contain. */
+export const isSyntaxError = ({ code, summary }: Diagnostic): boolean =>
+  /^(?:YAML_|SPEC_INVALID)/.test(code) || (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary));
+
+export class PreviewResolver extends Resolver {
+  /** By the desired state that `resolve` returned. */
+  readonly predictions = new Map<Desired, Prediction>();
+  readonly #deps: { readonly real: Dependencies; readonly restricted: Dependencies };
+  readonly #reader: FleetReader;
+  readonly #scope: PlaceholderScope;
+
+  /** Only the stored state is read from `real`, and whether paths exist. */
+  constructor(real: Dependencies, restricted: Dependencies, reader: FleetReader, scope: PlaceholderScope) {
     super(restricted);
-    this.#deps = restricted;
+    this.#deps = { real, restricted };
     this.#reader = reader;
+    this.#scope = scope;
   }
 
   override async resolve(
@@ -31,36 +61,131 @@ export class PreviewResolver extends Resolver {
     signal?: AbortSignal,
     { generation }: ResolveOptions = {},
   ): Promise<Resolved> {
-    const options = { closed: true, ...(generation ? { generation } : {}) };
-    // Closed secrets all count as not generated yet, which would look like a lost vault.
-    const proposed = { ...(await super.resolve(stack, snapshot, signal, options)), unminted: [] };
-    const { services } = proposed.desired;
-    if (services.reduce((sum, { replicas }) => sum + Math.abs(replicas), 0) > MAX_CONTAINERS)
-      throw notPreviewed('it has more than 1,000 containers');
-    if (services.flatMap(({ ports }) => ports).length > MAX_PORTS) throw notPreviewed('it has more than 2,000 ports');
+    if (generation) throw notPreviewed('its restored volumes are not recorded yet');
+    const deployed = findInInventory(this.#deps.real, stack.name)?.desired;
+    const references = await this.#findReferences(stack.name, deployed);
+    const isUnreproducible = deployed !== undefined && references.length === 0;
+    const resolve = new PlaceholderResolve(this.#deps, this.#scope, stack, snapshot);
+    const proposed = await resolve.run(signal).catch((error: unknown) => {
+      throw error instanceof InvalidStack ? this.#judgeErrors(error, resolve, isUnreproducible) : error;
+    });
+    assertWithinLimits(proposed.desired);
+    if (isUnreproducible) throw notPreviewed('its deployed version cannot be resolved with placeholders');
 
-    const { store } = this.#deps;
-    const applied = store.applied(stack.name);
-    if (!applied) return proposed;
-    const baseline = await this.#resolveApplied(applied, options);
-    this.baselines.set(stack.name, baseline.desired);
-    if (baseline.secrets.length + proposed.secrets.length > 0 && store.attempt(stack.name)?.touched)
-      throw notPreviewed('it has secrets, and its last deploy is unfinished');
-    if (baseline.secrets.length === 0) return proposed;
-    const versions = { applied: applied.desired, baseline: baseline.desired, proposed: proposed.desired };
-    return { ...proposed, desired: rebaseDesired(versions) };
+    const countSame = ({ baseline }: Reference): number =>
+      proposed.desired.services.filter(({ hash }) => baseline.desired.services.some((old) => old.hash === hash)).length;
+    const [reference] = references.toSorted((a, b) => countSame(b) - countSame(a));
+    const isRebased = reference !== undefined && !this.#isFromGitAlone(references, resolve, proposed, deployed);
+    const changed = listChangedFiles(reference?.baseline.snapshot.listing.entries ?? [], snapshot.listing.entries);
+    const hasChanged = (path: string): boolean =>
+      reference !== undefined && containsChange(this.#deps.real.settings, reference.real, path, changed);
+    const versions = isRebased && { ...reference, baseline: reference.baseline.desired, proposed: proposed.desired };
+    const desired = this.#withoutUnknownPorts(
+      versions ? rebaseDesired(versions, { deployed, hasChanged }) : hideNewServices(proposed.desired, deployed),
+    );
+    this.predictions.set(desired, {
+      proposed,
+      baseline: reference?.baseline,
+      real: reference?.real,
+      deployedFromGit: deployed?.hasPrivateEnv || deployed?.hostInputs ? undefined : deployed,
+      isRebased,
+      hostVariables: listHostVariables(reference ? [resolve, reference.resolve] : [resolve]),
+      ...listUnknowns(
+        { resolve, revision: proposed },
+        reference && { ...reference, revision: reference.baseline, hasChanged },
+      ),
+    });
+    return { ...proposed.resolved, desired, ...(isRebased ? { baselineText: reference.baseline.modelText } : {}) };
   }
 
-  /** If this fails, the stored state holds values that are not in git, and a comparison would reveal them. */
-  async #resolveApplied({ stack: name, revision, desired }: Applied, options: ResolveOptions): Promise<Resolved> {
-    if (desired.hasPrivateEnv) throw notPreviewed('it was deployed with variables from the host or from SOPS');
-    try {
-      const snapshot = await this.#reader.read(revision);
-      const stack = snapshot.fleet.stacks.get(name);
-      if (stack) return await super.resolve(stack, snapshot, undefined, options);
-    } catch (error) {
-      if (!(error instanceof Error) || ('retry' in error && error.retry === 'retry')) throw error;
+  /** The tracked branch comes first. It differs from what is deployed while a stack is held, restored or failing. */
+  async #findReferences(name: string, deployed: Desired | undefined): Promise<readonly Reference[]> {
+    const { store, state } = this.#deps.real;
+    const references: Reference[] = [];
+    const candidates = [store.resolved(name), state.stack.resolvedFromGit.get(name)].flatMap((real) => real ?? []);
+    for (const real of deployed ? candidates : []) {
+      const reference = await this.#resolveStored(real);
+      // A plan of a restore stores a result for other data locations.
+      const isUsable = real.digest === deployed?.digest || real.inputDigest === reference?.baseline.desired.inputDigest;
+      if (!reference || !isUsable) continue;
+      references.push(reference);
+      break;
     }
-    throw notPreviewed('its deployed version cannot be reproduced from git alone');
+    const isCovered = references[0]?.real.digest === deployed?.digest;
+    const applied = deployed && !isCovered ? await this.#resolveStored(deployed) : null;
+    return applied ? [...references, applied] : references;
   }
+
+  /** Null if the revision is not in git, as that of a restore, or does not resolve with placeholders. */
+  async #resolveStored(real: Desired): Promise<Reference | null> {
+    try {
+      const snapshot = await this.#reader.read(real.revision);
+      const stack = snapshot.fleet.stacks.get(real.stack);
+      if (!stack) return null;
+      const resolve = new PlaceholderResolve(this.#deps, this.#scope, stack, snapshot);
+      return { real, resolve, baseline: await resolve.run() };
+    } catch (error) {
+      if (error instanceof InvalidStack) return null;
+      if (error instanceof Fault && (error.retry !== 'retry' || error.code === 'GIT_OBJECT_MISSING')) return null;
+      throw error;
+    }
+  }
+
+  /** An error that a placeholder may have caused is no verdict on the branch. */
+  #judgeErrors(error: InvalidStack, { guessed, ports }: PlaceholderResolve, isUnreproducible: boolean): Error {
+    const isDoubtful = guessed.length > 0 || (isUnreproducible && ports.hostVariables.size + ports.encrypted.size > 0);
+    const certain = error.diagnostics.filter(
+      (diagnostic) =>
+        isSyntaxError(diagnostic) ||
+        diagnostic.code === 'HOST_ACCESS_REFUSED' ||
+        !(isDoubtful || this.#scope.placeholders.occursIn(diagnostic.summary)),
+    );
+    if (certain.length > 0) return new InvalidStack(certain);
+    return notPreviewed(`the values that were not read decide whether this is an error: ${error.message}`);
+  }
+
+  /** Whether no container can hold a private value, so that a direct comparison with them confirms no guess. */
+  #isFromGitAlone(
+    references: readonly Reference[],
+    { ports }: PlaceholderResolve,
+    { resolved, stack }: PlaceholderRevision,
+    deployed: Desired | undefined,
+  ): boolean {
+    const attempt = this.#deps.real.store.attempt(stack.name);
+    const running = [deployed?.digest, ...(attempt?.touched ? [attempt.digest] : [])];
+    return (
+      resolved.secrets.length + resolved.hostFiles.length + ports.encrypted.size === 0 &&
+      !attempt?.followsPartialDeploy &&
+      references.every(({ real, baseline }) => !real.hasPrivateEnv && real.digest === baseline.desired.digest) &&
+      running.every((digest) => references.some(({ real }) => real.digest === digest))
+    );
+  }
+
+  /** Whether a placeholder's port is taken says nothing about the real one. */
+  #withoutUnknownPorts(desired: Desired): Desired {
+    const services = desired.services.map((service) => ({
+      ...service,
+      ports: service.ports.filter(({ published }) => !this.#scope.placeholders.occursIn(String(published))),
+    }));
+    return { ...desired, services };
+  }
+}
+
+const listHostVariables = (resolves: readonly PlaceholderResolve[]): ReadonlySet<string> =>
+  new Set(
+    resolves
+      .flatMap(({ ports }) => [...ports.hostVariables])
+      .filter((name) => !resolves.some(({ words }) => words.has(name))),
+  );
+
+/** Someone may have started such a service by hand, and whether its container matches would confirm a guess. */
+function hideNewServices(desired: Desired, deployed: Desired | undefined): Desired {
+  const isNew = (name: string): boolean => deployed?.services.every((old) => old.name !== name) === true;
+  return { ...desired, services: desired.services.map((one) => (isNew(one.name) ? withUnknownHash(one) : one)) };
+}
+
+function assertWithinLimits({ services }: Desired): void {
+  if (services.reduce((sum, { replicas }) => sum + Math.abs(replicas), 0) > MAX_CONTAINERS)
+    throw notPreviewed('it has more than 1,000 containers');
+  if (services.flatMap(({ ports }) => ports).length > MAX_PORTS) throw notPreviewed('it has more than 2,000 ports');
 }

@@ -1,26 +1,37 @@
 // Describes the preview of one stack, leaving out what came from the host.
 
-import type { Change } from '../../core/diff/change.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { StackReport } from '../../core/markdown/plan.ts';
+import { listBackupRisks } from '../../core/plan/backup-risks.ts';
+import { toRisks } from '../../core/plan/review.ts';
+import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { plural } from '../../core/plural.ts';
 import { findNotPreviewed } from '../../core/preview/not-previewed.ts';
+import type { Placeholders } from '../../core/preview/placeholders.ts';
+import { publishFields } from '../../core/preview/publish-fields.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import { type Desired, formatUnset } from '../../core/state/desired.ts';
 import type { Location } from '../../core/storage/location.ts';
-import { describeFinding } from '../../core/storage/record.ts';
+import { describeFinding, type LeftBehind } from '../../core/storage/record.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
 import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import type { PreviewNodes } from './preview-nodes.ts';
+import { isSyntaxError, type Prediction } from './preview-resolver.ts';
+import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from './stack-risks.ts';
 
 export interface ReportContext {
   readonly deps: Dependencies;
-  readonly baselines: ReadonlyMap<string, Desired>;
+  readonly nodes: Pick<PreviewNodes, 'findPrediction'>;
+  readonly placeholders: Placeholders;
+  /** Whether the loader got made-up content for a repository path. */
+  readonly isGuessed: (path: string) => boolean;
   /** Whether a changed stack could not be evaluated, and so may release a port or a name. */
   readonly isIncomplete: boolean;
 }
@@ -34,9 +45,11 @@ export const reportNotPreviewed = (name: string, reason: string): StackReport =>
 export function reportStack(context: ReportContext, evaluation: StackEvaluation): StackReport {
   const { name } = evaluation;
   if (evaluation.kind === 'invalid') {
+    const files = evaluation.diagnostics.flatMap(({ severity, place }) => (severity === 'error' ? [place?.file] : []));
+    if (files.length > 0 && files.every((file) => file !== undefined && context.isGuessed(file)))
+      return reportNotPreviewed(name, `${files[0]} is on the host, and was not read`);
     const denied = findNotPreviewed(evaluation.diagnostics);
-    // These errors hold whatever the file that was not read contains.
-    const certain = evaluation.diagnostics.filter(({ code }) => /^(?:YAML_|SPEC_INVALID)/.test(code));
+    const certain = evaluation.diagnostics.filter(isSyntaxError);
     if (denied && certain.length > 0) return { name, outcome: 'invalid', diagnostics: certain };
     // The loader puts the file's name first.
     if (denied) return reportNotPreviewed(name, denied.summary.replace(/^(.*?): (.*)$/, '$2 ($1)'));
@@ -54,15 +67,20 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
       diagnostics: [{ severity: 'error', code: fault.code, summary, help: fault.help }],
     };
   }
-  if (!evaluated) return reportNotPreviewed(name, `it could not be resolved (${fault?.code})`);
-  const { applied, index, resolved } = evaluated;
+  const prediction = evaluated && context.nodes.findPrediction(evaluated);
+  if (!evaluated || !prediction) return reportNotPreviewed(name, `it could not be resolved (${fault?.code})`);
+  if (prediction.obstacle) return reportNotPreviewed(name, prediction.obstacle);
   // Whether such containers match would confirm a guess of their environment.
-  if (!applied && listWorkloads(index, resolved.desired.project).length > 0)
+  if (!prediction.real && listWorkloads(evaluated.index, evaluated.resolved.desired.project).length > 0)
     return fault?.code === 'PROJECT_CONFLICT'
       ? { name, outcome: 'blocked', diagnostics: [describeFault(fault)] }
-      : reportNotPreviewed(name, 'it has containers that no finished deploy created');
-  const report = reportChanges(context, evaluated);
+      : reportNotPreviewed(name, 'it takes over running containers');
+  const report = reportChanges(context, evaluated, prediction);
   if (!fault || fault.code === 'DEPENDENCY_NOT_READY') return report;
+  if (context.placeholders.occursIn(fault.message)) {
+    const note = `The values that were not read decide whether it is refused: ${describeFault(fault).summary}.`;
+    return { ...report, outcome: 'not-previewed', notes: [note, ...(report.notes ?? [])] };
+  }
   const isUncertain = context.isIncomplete && (fault.code === 'PORT_TAKEN' || fault.code === 'NAME_TAKEN');
   const diagnostic: Diagnostic = { ...describeFault(fault), severity: isUncertain ? 'warning' : 'error' };
   return {
@@ -84,10 +102,15 @@ function describeFault({ code, message, help, data }: Fault): Diagnostic {
   return { severity: 'error', code, summary: summaries[code] ?? message, help: cure };
 }
 
-function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedStack): StackReport {
+function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, prediction: Prediction): StackReport {
   const { name, stack, diff, resolved } = evaluated;
+  const { baseline, proposed } = prediction;
   const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
   const hasChanges = diff.changes.length > 0;
+  const doubtful = prediction.doubtful.filter((service) => diff.untouched.includes(service));
+  const unplanned = Object.entries(stack.jobs).filter(
+    ([, { service }]) => service !== undefined && !resolved.desired.services.some((other) => other.name === service),
+  );
   const notes = [
     ...(hasChanges ? previewHooks(evaluated) : []).map(
       ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
@@ -95,27 +118,62 @@ function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedS
     hold && `The stack is ${hold.kind}, so it is not deployed until it is resumed.`,
     isRejectedBy(deps.state.stack.rollbacks.get(name), evaluated) &&
       'This version was rolled back, so it is not deployed again.',
-    resolved.secrets.length > 0 && 'Secrets were not read: this assumes that they exist and keep their values.',
+    doubtful.length > 0 && `The values that were not read decide whether ${doubtful.join(', ')} changes.`,
+    ...unplanned.map(
+      ([job, { service }]) => `Changes to ${service}, which only job ${job} runs, are not shown: read the diff.`,
+    ),
+    ...prediction.assumptions,
   ];
-  const changes = diff.changes.map((change) => hideLiveValues(change, baselines.get(name)));
+  const leftBehind = publishLeftBehind(deps, evaluated, prediction);
+  const untrue = [...(diff.leaves ?? []), prediction.isGuessed && formatUnset(resolved.desired)];
   return {
     name,
-    outcome: hasChanges ? 'changed' : 'unchanged',
-    diff: { situation: diff.situation, changes },
+    outcome: hasChanges || doubtful.length > 0 ? 'changed' : 'unchanged',
+    diff: { situation: diff.situation, changes: diff.changes.map((change) => publishFields(change, prediction)) },
+    risks: [
+      ...listDataRisks(leftBehind),
+      ...listAccessRisks(baseline ? listAccess(deps.settings, baseline) : [], listAccess(deps.settings, proposed)),
+    ],
     diagnostics: [...stack.warnings, ...resolved.diagnostics].filter(({ code }) => code !== 'COMPOSE_VARIABLE_UNSET'),
     warnings: [
-      ...diff.warnings.filter((warning) => !diff.leaves?.includes(warning)),
-      ...describeLeftBehind(deps, evaluated, baselines.get(name)),
+      ...diff.warnings.filter((warning) => !untrue.includes(warning)),
+      ...leftBehind.map((entry) => describeFinding(entry)),
     ],
     notes: notes.filter((note) => typeof note === 'string'),
   };
 }
 
+/** Settings come from git alone, so they are also known for a stack that is not previewed. */
+export function addSettings(
+  deps: Dependencies,
+  report: StackReport,
+  fleets: { readonly before: LoadedFleet; readonly after: LoadedFleet },
+  prediction: Prediction | undefined,
+): StackReport {
+  const { name, outcome, risks = [] } = report;
+  const [before, after] = [fleets.before.stacks.get(name), fleets.after.stacks.get(name)];
+  if (!after || outcome === 'invalid') return report;
+  const settings = listSettingChanges(before, after);
+  const backupRisks = before
+    ? listBackupRisks(
+        { stack: before, desired: prediction?.baseline?.desired },
+        { stack: after, desired: prediction?.proposed.desired },
+        getTreeDir(deps.settings.stateDir, name),
+      )
+    : [];
+  return {
+    ...report,
+    outcome: outcome === 'unchanged' && settings.length > 0 ? 'changed' : outcome,
+    settings,
+    risks: [...risks, ...toRisks('backup', backupRisks)],
+  };
+}
+
 /** A path is given as in the repository. One elsewhere on the host is shown only if git has it too. */
-function describeLeftBehind(deps: Dependencies, evaluated: EvaluatedStack, baseline: Desired | undefined): string[] {
+function publishLeftBehind(deps: Dependencies, evaluated: EvaluatedStack, prediction: Prediction): LeftBehind[] {
   const roots = [getTreeDir(deps.settings.stateDir, evaluated.name), deps.hostFiles.overlay ?? []].flat();
-  const inGit = [...(baseline?.services ?? []), ...evaluated.resolved.desired.services].flatMap(({ fields }) =>
-    Object.values(fields),
+  const inGit = [...(prediction.baseline?.desired.services ?? []), ...prediction.proposed.desired.services].flatMap(
+    ({ fields }) => Object.values(fields),
   );
   const publish = (location: Location): Location => {
     if (location.kind === 'volume') {
@@ -126,27 +184,16 @@ function describeLeftBehind(deps: Dependencies, evaluated: EvaluatedStack, basel
     const path = inGit.includes(location.path) ? location.path : 'a path on the host';
     return { ...location, path: inRepository === undefined ? path : `./${inRepository}` };
   };
-  return (evaluated.leftBehind ?? []).map(({ location, replacement, ...entry }) =>
-    describeFinding({
-      ...entry,
-      location: publish(location),
-      replacement: replacement && { ...replacement, location: publish(replacement.location) },
-    }),
-  );
+  return (evaluated.leftBehind ?? []).map(({ location, replacement, ...entry }) => ({
+    ...entry,
+    location: publish(location),
+    replacement: replacement && { ...replacement, location: publish(replacement.location) },
+  }));
 }
 
 const listUsedVolumes = (desired: Desired | undefined): readonly string[] => [
   ...new Set(desired?.services.flatMap(({ volumes }) => volumes)),
 ];
-
-/** A former value is shown only if git has it too. */
-function hideLiveValues(change: Change, baseline: Desired | undefined): Change {
-  const inGit = baseline?.services.find(({ name }) => name === change.service)?.fields ?? {};
-  const fields = change.fields.map((field) =>
-    field.before === null || field.before === inGit[field.path] ? field : { ...field, before: '(secret)' },
-  );
-  return { ...change, fields };
-}
 
 export function reportRemoval(name: string, applied: Applied | undefined): StackReport {
   if (!applied) return { name, outcome: 'removed', notes: ['It is not deployed, so nothing is uninstalled.'] };
@@ -159,6 +206,7 @@ export function reportRemoval(name: string, applied: Applied | undefined): Stack
     notes: [
       `The ${applied.runtime === 'swarm' ? 'services' : 'containers of'} ${services.map((service) => service.name).join(', ')} and the networks are removed.`,
     ],
+    risks: listRemovalRisks(applied.desired),
     warnings: listUsedVolumes(applied.desired).map(
       (volume) => `volume ${volume} is no longer mounted; its data is kept`,
     ),

@@ -9,10 +9,10 @@ import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { Files } from '../../ports/files.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { NodePorts } from '../../ports/node.ts';
+import type { PlaintextFiles } from '../../ports/plaintext-files.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Swarm } from '../../ports/swarm.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getStacksDir, pathWithin } from '../stack-paths.ts';
 import type { ReadOnlySource } from './merged-source.ts';
 
 const MAX_READ_BYTES = 128 * 1024 * 1024;
@@ -44,28 +44,17 @@ function restrictSource(source: ReadOnlySource, signal: AbortSignal): Source {
   );
 }
 
-/**
- * Nothing on the host is opened or listed. The one question that is answered is that a path is absent from the overlay,
- * because every stack looks for a `.env` there.
- */
-function restrictHostFiles({ hostFiles, settings }: Dependencies): HostFiles {
+/** The checks of storage take a refusal to mean that a location may hold data. The resolver has placeholders instead. */
+function restrictHostFiles({ hostFiles }: Dependencies): HostFiles {
   const { overlay, isOverlayOnNode = false, allowedDirectories } = hostFiles;
-  const roots = [overlay, getStacksDir(settings.stateDir)];
-  const confirmAbsent =
-    <Info>(query: (path: string) => Promise<Info | null>) =>
-    async (path: string): Promise<Info | null> => {
-      if (roots.includes(path)) return query(path);
-      const isInOverlay = overlay !== null && pathWithin(overlay, resolve(path)) !== null;
-      if (isInOverlay && (await query(resolve(path)).catch(() => 'unknown')) === null) return null;
-      throw notPreviewed(HOST_FILE);
-    };
+  const refuse = () => Promise.reject(notPreviewed(HOST_FILE));
   return {
     overlay,
     isOverlayOnNode,
     allowedDirectories,
-    stat: confirmAbsent((path) => hostFiles.stat(path)),
-    inspect: confirmAbsent((path) => hostFiles.inspect(path)),
-    read: () => Promise.reject(notPreviewed(HOST_FILE)),
+    stat: refuse,
+    inspect: refuse,
+    read: refuse,
     walk() {
       throw notPreviewed(HOST_FILE);
     },
@@ -119,6 +108,7 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     // These would compare the branch's content with the host's, and so confirm a guess.
     edited: async () => [],
     conflicts: async () => [],
+    changed: async () => [],
   };
   const allowedEngine: Partial<ContainerEngine> = {
     info: () => engine.info(signal),
@@ -140,7 +130,11 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
 export const restrictNodePorts = (deps: Dependencies, signal: AbortSignal): NodePorts => ({
   ...restrictScratchPorts(deps, signal),
   hostFiles: restrictHostFiles(deps),
-  plaintextFiles: restrict({}, 'it uses a decrypted file'),
+  // Manual edits of decrypted files are not looked for.
+  plaintextFiles: restrict<PlaintextFiles>(
+    { fingerprint: async (_, known) => known ?? null },
+    'it uses a decrypted file',
+  ),
   swarm: restrict<Swarm>({ observe: () => deps.swarm.observe(signal) }, 'it needs to change the Swarm'),
   jobs: restrict({}, 'it needs to run a job'),
   payloads: null,

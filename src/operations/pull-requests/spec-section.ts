@@ -62,17 +62,20 @@ export function createSpecSection(timeoutMs = PREVIEW_TIMEOUT_MS): SectionProvid
   };
 }
 
-const summarizeLiveState = ({ store }: Dependencies): string =>
+const summarizeLiveState = ({ store, state }: Dependencies): string =>
   JSON.stringify([
     store.allApplied().map(({ stack, desired }) => [stack, desired.digest, store.attempt(stack)?.digest]),
     [...store.allHolds()],
+    state.source.envOutlines.list().map(({ fingerprint }) => fingerprint),
+    state.stack.resolvedFromGit.list().map(({ inputDigest }) => inputDigest),
   ]);
 
-/** Redacts a report, and turns the paths in project folders into repository paths. */
-function toPublic<Report>({ settings, redact }: Dependencies, report: Report): Report {
-  const stacksDir = getStacksDir(settings.stateDir).replace(/\W/g, '\\$&');
-  const projectFolder = new RegExp(`${stacksDir}/[^/\\s]+/tree\\b`, 'g');
-  return mapTexts(report, (value) => redact(value).replace(projectFolder, '.'));
+/** Redacts a report, and turns the paths in project folders and the overlay into repository paths. */
+function toPublic<Report>({ settings, hostFiles, redact }: Dependencies, report: Report): Report {
+  const quote = (path: string): string => path.replace(/\W/g, '\\$&');
+  const overlay = hostFiles.overlay === null ? '' : `|${quote(hostFiles.overlay)}(?=/)`;
+  const root = new RegExp(`${quote(getStacksDir(settings.stateDir))}/[^/\\s]+/tree\\b${overlay}`, 'g');
+  return mapTexts(report, (value) => redact(value).replace(root, '.'));
 }
 
 async function describePlan(input: SectionInput, timeoutMs: number): Promise<Section | null> {
@@ -80,9 +83,10 @@ async function describePlan(input: SectionInput, timeoutMs: number): Promise<Sec
   try {
     const report = await previewMerge({ ...input, signal: AbortSignal.any([input.signal, timeout]) });
     if (report === null) return null;
+    const isChecked = report.stacks.every(({ outcome }) => outcome !== 'not-previewed');
     return {
       markdown: formatPlanMarkdown(toPublic(input.ctx.deps, report)),
-      state: hasPlanErrors(report) ? 'failure' : 'success',
+      state: hasPlanErrors(report) ? 'failure' : isChecked ? 'success' : 'pending',
       description: `Plan: ${summarizePlan(report)}`,
     };
   } catch (error) {
@@ -93,7 +97,7 @@ async function describePlan(input: SectionInput, timeoutMs: number): Promise<Sec
     const reason = isFinal ? fault.message : timeout.aborted ? 'the preview took too long' : `of ${fault.code}`;
     return {
       markdown: `### Plan: not previewed\n\n${text(`The changes are unknown, because ${reason}.`)}`,
-      state: isFinal ? 'success' : 'pending',
+      state: 'pending',
       description: 'Plan: not previewed',
     };
   }

@@ -120,9 +120,18 @@ export class ResolveCache {
     const { desired, unminted, ...metadata } = result;
     this.#remember(result);
     if (unminted.length > 0 || !isOnOwnNode(this.#deps, desired.stack)) return;
+    this.#keepResultFromGit(desired);
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
     this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);
+  }
+
+  #keepResultFromGit({ stack, revision }: Desired): void {
+    const { store, state, source } = this.#deps;
+    const replaced = source.variant?.(revision) ? store.resolved(stack) : null;
+    if (!replaced || source.variant?.(replaced.revision)) return;
+    const { resolvedFromGit } = state.stack;
+    if (JSON.stringify(resolvedFromGit.get(stack)) !== JSON.stringify(replaced)) resolvedFromGit.put(stack, replaced);
   }
 
   #remember(result: ResolveResult): void {

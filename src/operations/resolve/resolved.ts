@@ -24,6 +24,8 @@ export interface Resolved {
   model(signal?: AbortSignal): Promise<Model>;
   /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */
   readonly unpinned?: Resolved;
+  /** Set by a preview whose model has placeholders: the model of an earlier revision with the same ones. */
+  readonly baselineText?: string;
   /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
   modelText(signal?: AbortSignal): Promise<string>;
 }

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
+import { rebaseUses } from '../../core/preview/rebase-uses.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { isAnonymous } from '../../core/storage/location.ts';
@@ -83,7 +84,9 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
     ? []
     : [...observed.filter((use) => !isRemoved(use)), ...listReattachable(desired, index, absent)];
   const text = await resolved.modelText();
-  const after = [...staying, ...(await predictUses(deps, evaluated, text, inherited))];
+  const predicted = await predictUses(deps, evaluated, text, inherited);
+  const baseline = resolved.baselineText && (await predictUses(deps, evaluated, resolved.baselineText, inherited));
+  const after = [...staying, ...(baseline ? rebaseUses(uses, baseline, predicted) : predicted)];
   const before = [...uses, ...listCoveredUses(observed, after)];
   if (compareStorage(before, after).length === 0) return { uses, findings: [] };
   const hasFolderMoved = applied !== null && applied.desired.projectDir !== desired.projectDir;

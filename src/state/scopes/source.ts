@@ -3,6 +3,7 @@
 import type { NameRecord } from '../../core/spec/loaded.ts';
 import type { SourceSpec } from '../../ports/source.ts';
 import type { StateStore } from '../../ports/store.ts';
+import type { EnvOutline } from '../records/env-outline.ts';
 import type { FollowedPullRequest } from '../records/pull-request.ts';
 import type { StatementIndex } from '../records/statement-index.ts';
 import type { StatusPublication } from '../records/status-publication.ts';
@@ -22,6 +23,8 @@ export function defineSourceScope(store: StateStore) {
     statementIndexes: new Repository<StatementIndex>(store, 'trust-words/'),
     /** The names of discovered stacks, by their key in `LoadedFleet.changedNameRecords`. */
     nameRecords: new Repository<NameRecord>(store, 'project-name/'),
+    /** By the path of an encrypted file in the repository, or of a file on the host, with its node if it is on one. */
+    envOutlines: new Repository<EnvOutline>(store, 'env-outline/'),
     /** The pull requests that the controller reports on, by repository, branch and number. */
     pullRequests: new Repository<FollowedPullRequest>(store, 'pull-request/'),
     /** The last commit that was searched for merged pull requests, by repository and branch. */

@@ -5,6 +5,7 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
@@ -57,6 +58,8 @@ export function defineStackScope(store: StateStore) {
     /** It survives an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
+    /** The last result of a commit of git that one of an archive replaced. Previews of a restored stack start from it. */
+    resolvedFromGit: define<Desired>('resolved-from-git/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
 
     /** Edited files that are already repaired, but whose containers have yet to be recreated. */
     editedFiles: define<readonly string[]>('edited/'),

@@ -143,6 +143,17 @@ it('stays pending when the preview takes too long', async () => {
   expect(await createSpecSection(50)(input)).toMatchObject({ state: 'pending', description: 'Plan: not previewed' });
 });
 
+it('does not pass a pull request that it could not check', async () => {
+  const { open, push } = await deployFleet({ [SHOP]: compose(), [BLOG]: 'services: [' });
+  const getState = async (input: ReturnType<typeof open>) => (await createSpecSection()(await input()))?.state;
+  expect(await getState(open({ [SHOP]: compose('', 'include: ["oci://registry.invalid/a"]') }))).toBe('pending');
+  expect(await getState(open({ 'stacks/blog/notes.txt': 'still broken' }))).toBe('failure');
+  const bump = open({ [SHOP]: compose('user: a') });
+  expect(await getState(bump)).toBe('success');
+  push({ [SHOP]: compose('user: b') });
+  expect(await getState(bump)).toBe('pending');
+});
+
 it('prints a plan as Markdown', async () => {
   const { sim, push } = await deployFleet({ [SHOP]: compose(), [BLOG]: compose() });
   push({ [SHOP]: compose('user: "@all"') });

@@ -1,5 +1,5 @@
 // A simulated fleet with pull requests against it.
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { SectionInput } from '../../../src/operations/pull-requests/section.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -13,6 +13,15 @@ export const compose = (service = '', rest = ''): string =>
   `services:\n  web:\n    image: ${IMAGE}\n${service && `    ${service}\n`}${rest}`;
 export const stackFile = (fields: string): string => `apiVersion: windlass/v1\nkind: Stack\n${fields}\n`;
 
+/** Has the form of a SOPS dotenv file. Only the fixture can decrypt it. */
+export const encrypt = (values: Readonly<Record<string, string>>): string =>
+  Object.entries({ ...values, sops_mac: Object.values(values).join() })
+    .map(
+      ([name, value]) =>
+        `${name}=ENC[AES256_GCM,data:${Buffer.from(value).toString('hex')},iv:AA==,tag:AA==,type:str]\n`,
+    )
+    .join('');
+
 export async function deployFleet(files: Files, prepare: (sim: SimEnvironment) => void = () => {}) {
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
@@ -25,7 +34,15 @@ export async function deployFleet(files: Files, prepare: (sim: SimEnvironment) =
       return SECRET;
     },
   };
-  const sopsFiles = { decrypt: async (path: string) => Buffer.from(`A=${await provider.read(path)}`) };
+  const sopsFiles = {
+    async decrypt(path: string, bytes: Uint8Array) {
+      secretReads.push(path);
+      const text = Buffer.from(bytes)
+        .toString()
+        .replace(/^sops_.*\n/gm, '');
+      return Buffer.from(text.replace(/ENC\[AES256_GCM,data:(\w*).*/g, (_, hex) => Buffer.from(hex, 'hex').toString()));
+    },
+  };
   sim.deps = { ...sim.deps, providers: { env: provider, file: provider, sops: provider, sopsFiles } };
   sim.ctx = new OperationContext(sim.deps);
   const { source } = sim;
@@ -45,7 +62,8 @@ export async function deployFleet(files: Files, prepare: (sim: SimEnvironment) =
     return source.head;
   };
   push(files);
-  await sim.apply();
+  const outcome = await sim.apply();
+  expect([...(outcome?.failures ?? [])]).toEqual([]);
   secretReads.length = 0;
   return {
     sim,

@@ -1,5 +1,6 @@
 // What previewing an unmerged branch must not do. Canaries show whether anything outside the branch was used.
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { previewMerge } from '../../../src/operations/preview/preview-merge.ts';
@@ -39,15 +40,18 @@ async function preview(build: (canary: string) => Files, overlayFile?: string) {
   expect(secretReads).toEqual([]);
   expect(readState()).toEqual(before);
   expect(JSON.stringify(report)).not.toContain(SECRET);
+  expect(JSON.stringify(report)).not.toContain(`"${homedir()}"`);
   return { sim, outcomes: report?.stacks.map(({ outcome }) => outcome) };
 }
 
 it.each<[string, (canary: string) => Files]>([
   ['an env file in the overlay', () => ({ [SHOP]: compose('env_file: private.env') })],
   ['an absolute env file', (canary) => ({ [SHOP]: compose(`env_file: ${canary}`) })],
-  ['absolute `envFiles`', (canary) => ({ [STACK]: stackFile(`envFiles: ["${canary}"]`) })],
+  [
+    'absolute `envFiles`',
+    (canary) => ({ [STACK]: stackFile(`envFiles: ["${canary}"]`), [SHOP]: compose('user: a$TOKEN') }),
+  ],
   ['a label file in the overlay', () => ({ [SHOP]: compose('label_file: private.env') })],
-  ['an include in the overlay', () => ({ [SHOP]: compose('', 'include: [private.env]') })],
   [
     'a secret file in the overlay',
     () => ({ [SHOP]: compose('secrets: [a]', 'secrets: { a: { file: private.env } }') }),
@@ -55,6 +59,17 @@ it.each<[string, (canary: string) => Files]>([
   ['an absolute config file', (canary) => ({ [SHOP]: compose('configs: [a]', `configs: { a: { file: ${canary} } }`) })],
   ['a SOPS env file', () => ({ [SHOP]: compose('env_file: a.env'), 'stacks/shop/a.env': SOPS_ENV })],
   ['a mounted SOPS file', () => ({ [SHOP]: compose('volumes: ["./a.env:/a:ro"]'), 'stacks/shop/a.env': SOPS_ENV })],
+  ["the controller's home folder", () => ({ [SHOP]: compose('user: $HOME') })],
+])('plans a stack with %s without reading it', async (_, build) => {
+  expect((await preview(build)).outcomes).toEqual(['changed']);
+});
+
+it.each<[string, (canary: string) => Files]>([
+  ['an include in the overlay', () => ({ [SHOP]: compose('', 'include: [private.env]') })],
+  [
+    'an env file outside the allowed folders',
+    (canary) => ({ [SHOP]: compose(`env_file: ${canary}/../../../../a.env`) }),
+  ],
   ['a remote include', () => ({ [SHOP]: compose('', 'include: ["oci://registry.invalid/a"]') })],
   ["the controller's environment", () => ({ [SHOP]: compose('user: $DOCKER_CONFIG') })],
   ['too many replicas', () => ({ [SHOP]: compose('deploy: { replicas: 1000000000 }') })],
@@ -62,8 +77,8 @@ it.each<[string, (canary: string) => Files]>([
   expect((await preview(build)).outcomes).toEqual(['not-previewed']);
 });
 
-it('does not preview a stack whose .env is in the overlay, and ignores it when another stack changes', async () => {
-  expect((await preview(() => ({ [SHOP]: compose('user: b') }), '.env')).outcomes).toEqual(['not-previewed']);
+it('shows no value of a deployed .env in the overlay, and ignores that file when another stack changes', async () => {
+  expect((await preview(() => ({ [SHOP]: compose('user: $TOKEN') }), '.env')).outcomes).toEqual(['changed']);
   expect((await preview(() => ({ 'stacks/blog/compose.yaml': compose() }), '.env')).outcomes).toEqual(['changed']);
 });
 

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
+import { hasPlaceholderWord } from '../../../core/preview/placeholders.ts';
 import {
   evaluateEnvFile,
   findUnset,
@@ -19,6 +20,7 @@ import { isInNodeOverlay } from '../../overlay/paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
 import { tokenizeStoreRefs } from '../store-secrets.ts';
+import { storeOutline } from './env-outlines.ts';
 import { stageSealed } from './sealed-inputs.ts';
 
 const MAX_HOST_FILE_BYTES = 1024 * 1024;
@@ -38,6 +40,8 @@ export interface FileReference {
 interface InputFile {
   readonly bytes: Uint8Array;
   readonly isOnHost: boolean;
+  /** Absent for a file from git or from an archive. */
+  readonly hostPath?: string;
   /** Where Compose finds it in the scratch copy; null if Compose reads it from the host. */
   readonly stagedPath: string | null;
 }
@@ -118,7 +122,7 @@ async function readHostFile(
     const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
     resolution.hostFiles.set(file.path, file);
     if (stagedPath !== null) resolution.staged.set(stagedPath, bytes);
-    return { bytes, isOnHost: true, stagedPath };
+    return { bytes, isOnHost: true, hostPath: file.path, stagedPath };
   } catch (error) {
     if (!(error instanceof Fault) || error.code !== 'HOST_FILE_REFUSED') throw error;
     throw resolution.invalid({ code: error.code, summary: error.message, help: error.help, place });
@@ -156,6 +160,8 @@ export async function readEnvFile(
     [text, values] = [tokenized, evaluate(tokenized)];
   }
   if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
+  const privatePath = file.isOnHost ? file.hostPath : decoded && reference.path;
+  if (privatePath) storeOutline(resolution, privatePath, { text, values }, lookup);
   return { text, values, isOnHost: file.isOnHost, literalVariables };
 }
 
@@ -168,7 +174,7 @@ function hideValues(resolution: Resolution, path: string, text: string, values: 
     const value = withoutUnset(traced);
     // A token is replaced later, and its secret is hidden then.
     const protection = value !== '' && replaceTokens(value, () => '') === '' ? 'none' : classifyValue(name, value);
-    if (protection === 'none') continue;
+    if (protection === 'none' || hasPlaceholderWord(value)) continue;
     // A database is often named after its stack, and redacting that name would make all output unreadable.
     if (protection === 'mask' || resolution.snapshot.fleet.stacks.has(value) || resolution.publicNames.has(value))
       resolution.maskedValues.add(value);

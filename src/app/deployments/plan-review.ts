@@ -1,0 +1,96 @@
+// Adds to a plan what changes besides containers, and its risks. It makes no engine call for a stack that is in sync.
+import { Fault } from '../../core/fault.ts';
+import { listBackupRisks } from '../../core/plan/backup-risks.ts';
+import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
+import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
+import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
+import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { Resolver } from '../../operations/resolve/resolver.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { getTreeDir } from '../../operations/stack-paths.ts';
+import type { PlanView } from './plan.ts';
+import type { NamedReview } from './plan-outline.ts';
+
+export async function addReviews(ctx: OperationContext, view: PlanView): Promise<PlanView> {
+  const { state, source } = ctx.deps;
+  // Settings take effect when their commit is accepted, without a deploy.
+  const commit = state.source.acceptedCommits.get(source.spec.name);
+  const accepted = commit === view.snapshot.revision.commit ? view.snapshot : await readRevision(ctx, commit);
+  const reviews: NamedReview[] = await Promise.all(
+    view.evaluations
+      .flatMap((evaluation) => getEvaluatedStack(evaluation) ?? [])
+      .map(async (evaluated) => ({ name: evaluated.name, ...(await reviewStack(ctx, view, accepted, evaluated)) })),
+  );
+  for (const { stack, desired } of view.prunePlan.removable)
+    reviews.push({ name: stack, risks: listRemovalRisks(desired), settings: [] });
+  return { ...view, reviews: reviews.filter(({ risks, settings }) => risks.length + settings.length > 0) };
+}
+
+/** An earlier commit may be lost, as after a force push. The plan then has less to compare with. */
+const readRevision = async (ctx: OperationContext, commit: string | null | undefined): Promise<FleetSnapshot | null> =>
+  commit ? ctx.reader.read(commit).catch(ignoreUnresolvable) : null;
+
+function ignoreUnresolvable(error: unknown): null {
+  if (error instanceof Fault || error instanceof InvalidStack) return null;
+  throw error;
+}
+
+async function reviewStack(
+  ctx: OperationContext,
+  view: PlanView,
+  accepted: FleetSnapshot | null,
+  evaluated: EvaluatedStack,
+): Promise<StackReview> {
+  const { name, applied, resolved } = evaluated;
+  // A rolled back stack is evaluated at an older commit, but its settings are those of the newest.
+  const stack = view.snapshot.fleet.stacks.get(name) ?? evaluated.stack;
+  const hasPendingHooks = applied?.hooks !== undefined && applied.hooks !== computeHooksDigest(evaluated.stack);
+  const current = accepted?.fleet.stacks.get(name);
+  const deployed =
+    applied && (hasPendingHooks || !current)
+      ? (await readRevision(ctx, applied.revision))?.fleet.stacks.get(name)
+      : null;
+  const before = applied ? (current ?? deployed ?? stack) : null;
+  const settings = before
+    ? [
+        ...listSettingChanges(deployed ?? before, deployed ? evaluated.stack : stack).filter(isHookChange),
+        ...listSettingChanges(before, stack).filter((change) => !isHookChange(change)),
+      ]
+    : [];
+  const isChanged = applied?.desired.digest !== resolved.desired.digest;
+  const backupRisks =
+    before && (isChanged || settings.length > 0)
+      ? listBackupRisks(
+          { stack: before, desired: applied?.desired },
+          { stack, desired: resolved.desired },
+          getTreeDir(ctx.deps.settings.stateDir, name),
+        )
+      : [];
+  const risks = [
+    ...listDataRisks(evaluated.leftBehind ?? []),
+    ...toRisks('backup', backupRisks),
+    ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : []),
+  ];
+  return { settings, risks };
+}
+
+/** If the deployed revision cannot be resolved any more, all access counts as new. */
+async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): Promise<readonly Risk[]> {
+  const { name, applied, resolved } = evaluated;
+  const { deps } = ctx.forStack(evaluated.stack);
+  const modelText = await resolved.modelText();
+  const access = listAccess(deps.settings, { ...evaluated, desired: resolved.desired, modelText });
+  const snapshot = access.length > 0 ? await readRevision(ctx, applied?.revision) : null;
+  const stack = snapshot?.fleet.stacks.get(name);
+  if (!snapshot || !stack) return listAccessRisks([], access);
+  const listDeployedAccess = async (): Promise<readonly string[]> => {
+    // The stored result must stay that of the planned revision.
+    const resolver = new Resolver({ ...deps, ...deps.state.openScratchCopy() });
+    const old = await resolver.resolve(stack, snapshot, undefined, { allowBlocked: true });
+    return listAccess(deps.settings, { stack, snapshot, desired: old.desired, modelText: await old.modelText() });
+  };
+  return listAccessRisks((await listDeployedAccess().catch(ignoreUnresolvable)) ?? [], access);
+}

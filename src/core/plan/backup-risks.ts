@@ -1,0 +1,106 @@
+// Finds the ways in which a change leaves a stack with less backup coverage.
+import { posix } from 'node:path';
+import { isWithin } from '../paths.ts';
+import { isIncludedInBackup } from '../spec/backup-selection.ts';
+import type { Backup } from '../spec/kinds/backup.ts';
+import type { LoadedStack } from '../spec/loaded.ts';
+import type { Desired } from '../state/desired.ts';
+import { listServiceMounts, type ServiceMount } from '../state/desired-mounts.ts';
+import { nextRunMs } from '../status/schedule.ts';
+import { readBackupSettings } from './setting-changes.ts';
+
+type Settings = Partial<Backup>;
+
+export interface BackedUpStack {
+  readonly stack: LoadedStack;
+  /** Absent if the stack was not resolved. Its mounts are not compared then. */
+  readonly desired?: Desired | undefined;
+}
+
+const KEEP_COUNTS = ['last', 'daily', 'weekly', 'monthly'] as const;
+const COMPARED_RUNS = 30;
+
+/** A fixed start keeps the result the same from day to day. */
+function findLongestGapMs(schedule: string): number {
+  let longestMs = 0;
+  let runMs = nextRunMs(schedule, 0) ?? 0;
+  for (let count = 0; count < COMPARED_RUNS; count++) {
+    const nextMs = nextRunMs(schedule, runMs) ?? runMs;
+    [longestMs, runMs] = [Math.max(longestMs, nextMs - runMs), nextMs];
+  }
+  return longestMs;
+}
+
+function compareSchedules(what: string, before: string | undefined, after: string | undefined): readonly string[] {
+  if (before === undefined || before === after) return [];
+  if (after === undefined) return [`scheduled ${what} end`];
+  return findLongestGapMs(after) > findLongestGapMs(before) ? [`${what} become less frequent`] : [];
+}
+
+function compareRetention({ keep: before }: Settings, { keep: after }: Settings): readonly string[] {
+  if (!after) return [];
+  if (!before) return ['`backup.keep` starts to remove archives'];
+  return KEEP_COUNTS.filter((count) => (after[count] ?? 0) < (before[count] ?? 0)).map(
+    (count) => `\`backup.keep.${count}\` drops from ${before[count]} to ${after[count] ?? 0}`,
+  );
+}
+
+function compareContents(before: Settings, after: Settings): readonly string[] {
+  const excluded = Object.entries(after.exclude ?? {}).flatMap(([source, paths]) =>
+    paths.filter((path) => !before.exclude?.[source]?.includes(path)).map((path) => `${path} in ${source} is excluded`),
+  );
+  const running = Object.entries(after.quiesce ?? {})
+    .filter(([service, mode]) => mode === 'none' && before.quiesce?.[service] !== 'none')
+    .map(([service]) => `${service} keeps running during backups`);
+  const dumps = (before.dump ?? []).filter((job) => !after.dump?.includes(job)).map((job) => `dump job ${job} ends`);
+  return [...excluded, ...running, ...dumps];
+}
+
+function isCovered(settings: Settings, desired: Desired, treeDir: string, mount: ServiceMount): boolean {
+  const { kind, name, source } = mount;
+  if (kind === 'volume') {
+    const volume = desired.volumes.find((candidate) => candidate.name === name);
+    if (volume?.external) return settings.externalVolumes?.includes(volume.key) === true;
+    return volume !== undefined && isIncludedInBackup(settings, { kind: 'volume', name: volume.key });
+  }
+  if (kind !== 'bind') return false;
+  const root = [treeDir, desired.overlay?.directory].find((folder) => folder && isWithin(source, folder));
+  if (!root) return (settings.hostPaths ?? []).some((path) => isWithin(source, posix.resolve(path)));
+  const path = posix.relative(root, source);
+  const written = posix.relative(desired.projectDir, posix.join(treeDir, path));
+  return isIncludedInBackup(settings, { kind: 'bind', name: path, written });
+}
+
+/** Whether a backup has each writable mount, by its description. */
+function listCoverage({ stack, desired }: BackedUpStack, treeDir: string): ReadonlyMap<string, boolean> {
+  const settings = readBackupSettings(stack);
+  return new Map(
+    desired?.services.flatMap((service) =>
+      listServiceMounts(service)
+        .filter(({ isWritable }) => isWritable)
+        .map((mount) => [
+          `${mount.destination} of ${service.name}`,
+          mount.kind === 'volume' && mount.name === ''
+            ? isIncludedInBackup(settings, { kind: 'anonymous', name: `${service.name}:${mount.destination}` })
+            : isCovered(settings, desired, treeDir, mount),
+        ]),
+    ),
+  );
+}
+
+/** `treeDir` is the stack's copy of the repository. */
+export function listBackupRisks(before: BackedUpStack, after: BackedUpStack, treeDir: string): readonly string[] {
+  const [old, next] = [readBackupSettings(before.stack), readBackupSettings(after.stack)];
+  const covered = listCoverage(before, treeDir);
+  const countHooks = ({ stack }: BackedUpStack): number => stack.hooks['pre_backup']?.length ?? 0;
+  return [
+    ...[...listCoverage(after, treeDir)].flatMap(([mount, isIncluded]) =>
+      covered.get(mount) && !isIncluded ? `${mount} is no longer backed up` : [],
+    ),
+    ...compareSchedules('backups', old.schedule, next.schedule),
+    ...compareRetention(old, next),
+    ...compareContents(old, next),
+    ...(countHooks(after) < countHooks(before) ? ['a `pre_backup` action is removed'] : []),
+    ...compareSchedules('drills', old.drill?.schedule, next.drill?.schedule),
+  ];
+}

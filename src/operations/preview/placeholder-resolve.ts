@@ -1,0 +1,176 @@
+// Resolves one revision of one stack with placeholders, and records what that leaves unknown.
+import { archivedHostPath } from '../../core/archive/sealed-path.ts';
+import { computeBlobOid } from '../../core/blob-oid.ts';
+import { asMap } from '../../core/json.ts';
+import type { Placeholders } from '../../core/preview/placeholders.ts';
+import type { PublicRevision } from '../../core/preview/publish-fields.ts';
+import { interpolate, withoutUnset } from '../../core/render/interpolation.ts';
+import { replaceTokens } from '../../core/render/secrets/token.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { TreeEntry } from '../../core/state/listing.ts';
+import type { Source } from '../../ports/source.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { readPins } from '../overlay/pins.ts';
+import { renderDeclaration } from '../resolve/declaration.ts';
+import { type StagedInputs, stageInputs } from '../resolve/inputs/stage-inputs.ts';
+import { Resolution } from '../resolve/resolution.ts';
+import type { Resolved } from '../resolve/resolved.ts';
+import { Resolver } from '../resolve/resolver.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { PlaceholderPorts, type PlaceholderScope } from './placeholder-ports.ts';
+
+/** Compose inherits these from the controller. The substitutes have the same length, which keeps the columns of errors. */
+const INHERITED = { HOME: 'H0ME', PATH: 'P4TH' };
+const INHERITED_USE = /(?<!\$)((?:\$\$)*\$\{?)(HOME|PATH)\b/g;
+const INTERPOLATED_FILE = /\.ya?ml$|env[^/]*$/;
+/** Compose keeps these as text, in which a placeholder stays recognizable. */
+const TEXT_FIELD = /^(?:environment|labels|command|entrypoint|image|user|build\.args|deploy\.labels)(?:\.|$)/;
+
+export interface PlaceholderRevision extends PublicRevision {
+  readonly stack: LoadedStack;
+  readonly snapshot: FleetSnapshot;
+  readonly resolved: Resolved;
+  readonly modelText: string;
+  /** By service, the uses of variables that its resolved definition does not reflect. */
+  readonly conversions: ReadonlyMap<string, string>;
+}
+
+export class PlaceholderResolve {
+  readonly ports: PlaceholderPorts;
+  /** The env and Compose files of which not even the variables are known. */
+  guessed: readonly string[] = [];
+  /** The words of the Compose and env files in git. */
+  words: ReadonlySet<string> = new Set();
+  readonly #restricted: Dependencies;
+  readonly #placeholders: Placeholders;
+  #stack: LoadedStack;
+  #snapshot: FleetSnapshot;
+  readonly #archived = new Map<string, Uint8Array>();
+
+  constructor(
+    deps: { readonly real: Dependencies; readonly restricted: Dependencies },
+    scope: PlaceholderScope,
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+  ) {
+    const pinned = [...readPins(deps.real.state, stack.name).values()].map(({ location }) => location);
+    this.ports = new PlaceholderPorts(deps.real, scope, pinned);
+    this.#restricted = deps.restricted;
+    this.#placeholders = scope.placeholders;
+    this.#stack = stack;
+    this.#snapshot = snapshot;
+  }
+
+  /** Throws like `Resolver.resolve`. */
+  async run(signal?: AbortSignal): Promise<PlaceholderRevision> {
+    const [stack, snapshot] = [this.#stack, this.#snapshot];
+    const { hostFiles, providers } = this.ports;
+    const deps = { ...this.#restricted, hostFiles, providers, source: this.#openSource() };
+    const inputs = await this.#stage(deps, signal);
+    const closed = await new Resolver(deps).resolve(this.#stack, this.#snapshot, signal, { closed: true });
+    // Closed secrets all count as not generated yet, which would look like a lost vault.
+    const resolved = { ...closed, unminted: [] };
+    const modelText = await resolved.modelText(signal);
+    return { stack, snapshot, resolved, desired: resolved.desired, modelText, ...this.#findConversions(inputs) };
+  }
+
+  /** Renames the uses of the controller's own variables, so that they get placeholders too. */
+  #openSource(): Source {
+    const { source } = this.#restricted;
+    const stack = this.#stack;
+    const interpolated = new Set(stack.files.flatMap(({ path, oid }) => (INTERPOLATED_FILE.test(path) ? oid : [])));
+    const blob: Source['blob'] = async (oid, maxBytes) => {
+      const bytes = this.#archived.get(oid) ?? (await source.blob(oid, maxBytes));
+      if (stack.layout.kind === 'app' || !interpolated.has(oid)) return bytes;
+      const text = Buffer.from(bytes).toString('latin1');
+      const renamed = text.replace(INHERITED_USE, (_, start: string, name: keyof typeof INHERITED) => {
+        const vars = { [INHERITED[name]]: this.#placeholders.get(name, 'path', ''), ...this.#stack.vars };
+        this.#stack = { ...this.#stack, vars };
+        return start + INHERITED[name];
+      });
+      return Buffer.from(renamed, 'latin1');
+    };
+    return Object.assign(Object.create(source) as Source, { blob });
+  }
+
+  /** Finds the files that Compose will read. */
+  async #stage(deps: Dependencies, signal: AbortSignal | undefined): Promise<StagedInputs> {
+    const stage = async () => {
+      const request = {
+        stack: this.#stack,
+        snapshot: this.#snapshot,
+        variant: {},
+        secretUse: 'closed',
+        signal,
+      } as const;
+      const resolution = new Resolution(deps, request);
+      return { resolution, inputs: await stageInputs(resolution, renderDeclaration(request.stack, request.snapshot)) };
+    };
+    try {
+      const declared = this.#stack;
+      const first = await stage();
+      // Reading the files may have added variables, and a path may depend on those.
+      const { resolution, inputs } = this.#stack === declared ? first : await stage();
+      await this.#redirectAbsoluteFiles(resolution);
+      const inGit = await Promise.all(
+        [...resolution.tracked.inputs]
+          .flatMap((path) => resolution.tracked.get(path) ?? [])
+          .map(({ oid }) => resolution.tracked.readText(oid)),
+      );
+      this.words = new Set(inGit.join('\n').match(/\w+/g));
+      return inputs;
+    } finally {
+      this.guessed = [...this.ports.guessed];
+    }
+  }
+
+  /** Compose would open an absolute `env_file` itself. It gets the placeholders in the way in which it gets an archive's copy. */
+  async #redirectAbsoluteFiles({ hostFiles }: Resolution): Promise<void> {
+    const copies: TreeEntry[] = [];
+    for (const { path, repositoryPath, kind } of hostFiles.values()) {
+      if (kind !== 'env' || repositoryPath !== null) continue;
+      const bytes = await this.ports.hostFiles.read(path, 0);
+      const oid = computeBlobOid(bytes);
+      this.#archived.set(oid, bytes);
+      copies.push({ path: archivedHostPath(path), mode: '100644', oid, isSealed: true });
+    }
+    if (copies.length === 0) return;
+    const { listing } = this.#snapshot;
+    this.#snapshot = { ...this.#snapshot, listing: { ...listing, entries: [...listing.entries, ...copies] } };
+  }
+
+  /**
+   * Compose turns the placeholder in `privileged: ${X}` into a plain `true`, which equals a literal one. And where it is
+   * unknown whether a variable is set, its default equals a literal too.
+   */
+  #findConversions({ services }: StagedInputs): Pick<PlaceholderRevision, 'templates' | 'conversions'> {
+    const templates = new Map<string, Record<string, string>>();
+    const conversions = new Map<string, string>();
+    for (const [service, parts] of services) {
+      const found: Record<string, string> = {};
+      const values: string[] = [];
+      for (const { fields, lookup } of parts)
+        for (const [path, template] of listTexts(fields, '')) {
+          const used: (string | undefined)[] = [];
+          const isTyped = (value: string | undefined): boolean => this.#placeholders.isTyped(value ?? '');
+          const shown = interpolate(template, (name) => {
+            used.push(lookup(name));
+            return isTyped(lookup(name)) ? `\${${name}}` : lookup(name);
+          });
+          if (used.some(isTyped)) found[path] = replaceTokens(withoutUnset(shown), () => '(secret)');
+          const isConverted = used.some(isTyped) && !TEXT_FIELD.test(path);
+          if (isConverted || (this.guessed.length > 0 && used.includes(undefined)))
+            values.push(JSON.stringify([path, template, used]));
+        }
+      templates.set(service, found);
+      conversions.set(service, values.sort().join());
+    }
+    return { templates, conversions };
+  }
+}
+
+function listTexts(value: unknown, path: string): readonly (readonly [path: string, text: string])[] {
+  if (typeof value === 'string') return value.includes('$') ? [[path, value]] : [];
+  const entries = Object.entries(Array.isArray(value) ? value : asMap(value));
+  return entries.flatMap(([key, item]) => listTexts(item, path === '' ? key : `${path}.${key}`));
+}
