@@ -37,6 +37,9 @@ export interface ArchiveNeed {
 const fitsNeed = (archive: ReadableArchive, { stacks, acceptsGroup }: ArchiveNeed): boolean =>
   (acceptsGroup || archive.kind === 'archive') && stacks.every((stack) => listArchiveStacks(archive).includes(stack));
 
+export const hasCommonArchive = (inventory: ControllerInventory | null, need: ArchiveNeed): boolean =>
+  inventory?.archives?.some((archive) => archive.kind !== 'damaged' && fitsNeed(archive, need)) ?? false;
+
 /** Lists the undamaged archives that could serve the request, newest first. Throws UsageError if there are none. */
 export function listCandidates(inventory: ControllerInventory | null, need: ArchiveNeed): readonly ReadableArchive[] {
   if (!inventory?.archives) throw createUnknownListError();

@@ -1,6 +1,11 @@
 // Tests how the archive of a new request is resolved from a controller's list.
 import { describe, expect, it } from 'vitest';
-import { type ControllerInventory, findArchive, findLatestArchive } from '../../../src/app/clone/known-archives.ts';
+import {
+  type ControllerInventory,
+  findArchive,
+  findLatestArchive,
+  hasCommonArchive,
+} from '../../../src/app/clone/known-archives.ts';
 import type { PublishedArchive } from '../../../src/core/published/document.ts';
 import { UsageError } from '../../../src/core/usage-error.ts';
 
@@ -77,4 +82,9 @@ describe('the archive of a new request', () => {
     expect(() => find({ archives: [] })).toThrow(UsageError);
     expect(() => find({}, true)).toThrow(UsageError);
   });
+});
+
+it('tells whether one archive holds all stacks of a recovery', () => {
+  expect(hasCommonArchive(inventory, { stacks: ['shop', 'blog'], acceptsGroup: true })).toBe(true);
+  expect(hasCommonArchive(inventory, { stacks: ['shop', 'wiki'], acceptsGroup: true })).toBe(false);
 });

@@ -7,6 +7,8 @@ import {
   type ControllerInventory,
   findArchive,
   findLatestArchive,
+  hasCommonArchive,
+  listArchiveStacks,
   listCandidates,
   listKnownStacks,
 } from '../../../app/clone/known-archives.ts';
@@ -24,6 +26,7 @@ import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../v
 import type { RequestDocument } from './build-document.ts';
 
 const MAX_CHOICES = 20;
+const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
 
 export interface PinnedRequest {
   readonly document: RequestDocument;
@@ -49,8 +52,11 @@ export async function pinArchive(
   const check = { stacks: need.stacks, declared, mayBeGone: kind === 'Purge', allowsUnknown };
   const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
-  if (given === 'latest' && document['node'] !== undefined && need.stacks.length > 1) {
-    // The stacks of a node need not form a group, so each gets the newest archive that holds it.
+  if (kind === 'Recover' && typeof given === 'string' && given.includes(','))
+    return pinSeveral(inventory, document, { given, need, allowsUnknown, warnings }, service.nowMs());
+  const isUngrouped = document['node'] !== undefined || !hasCommonArchive(inventory, need);
+  if (given === 'latest' && isUngrouped && need.stacks.length > 1) {
+    // The stacks need not form a group, so each gets the newest archive that holds it.
     const latest = need.stacks.map((name) => findLatestArchive(inventory, { ...need, stacks: [name] }));
     const newestFirst = [...new Set(latest)].sort((first, second) => second.madeAtMs - first.madeAtMs);
     const [id, ...moreArchives] = newestFirst.map((archive) => archive.id);
@@ -68,14 +74,38 @@ export async function pinArchive(
       : given === 'latest'
         ? findLatestArchive(inventory, need)
         : findArchive(inventory, String(given), need, allowsUnknown);
-  if (archive === null)
-    warnings.push('cannot confirm that the archive exists; the request stays pending until the controller has it');
+  if (archive === null) warnings.push(UNCONFIRMED);
   else if (archive.kind === 'damaged') warnings.push(`the archive cannot be read: ${archive.why}`);
   if (archive !== null && !isFullId && inventory?.isComplete === false) warnings.push(describeDoubt(inventory));
   return {
     document: { ...document, archive: archive?.id ?? given },
     facts: archive && archive.kind !== 'damaged' ? formatArchiveFacts(toArchiveFacts(archive), service.nowMs()) : [],
     warnings,
+  };
+}
+
+/** Pins a list of archives, of which each holds some of the stacks. */
+function pinSeveral(
+  inventory: ControllerInventory | null,
+  document: RequestDocument,
+  input: { given: string; need: ArchiveNeed; allowsUnknown: boolean; warnings: readonly string[] },
+  nowMs: number,
+): PinnedRequest {
+  const found = [...new Set(input.given.split(','))].map((prefix) => {
+    const archive = findArchive(inventory, prefix, { ...input.need, stacks: [] }, input.allowsUnknown);
+    if (archive?.kind === 'damaged') throw new UsageError(`archive ${prefix} cannot be read: ${archive.why}`);
+    return { id: archive?.id ?? prefix, archive };
+  });
+  const known = found.flatMap(({ archive }) => archive ?? []);
+  const missing = input.need.stacks.filter((stack) => !known.flatMap(listArchiveStacks).includes(stack));
+  if (known.length === found.length && missing.length > 0)
+    throw new UsageError(`none of the archives holds ${missing.join(', ')}\n  help     see windlass backups list`);
+  const isUnconfirmed = found.some(({ id, archive }) => archive === null && !inventory?.replicaOnly?.includes(id));
+  const [id, ...moreArchives] = new Set(found.map(({ id }) => id));
+  return {
+    document: { ...document, archive: id, ...(moreArchives.length > 0 && { moreArchives }) },
+    facts: known.flatMap((archive) => formatArchiveFacts(toArchiveFacts(archive), nowMs)),
+    warnings: [...input.warnings, ...(isUnconfirmed ? [UNCONFIRMED] : [])],
   };
 }
 
@@ -132,7 +162,8 @@ async function readLocalInventory(
     const stacks = await app.stacks.list();
     const archives = [...(await app.backups.list({}))];
     // An archive may exist only in a replica.
-    if (typeof wanted === 'string' && wanted !== 'latest' && !archives.some(({ id }) => id.startsWith(wanted)))
+    const prefixes = typeof wanted === 'string' && wanted !== 'latest' ? wanted.split(',') : [];
+    if (prefixes.some((prefix) => !archives.some(({ id }) => id.startsWith(prefix))))
       for (const { name } of await app.backups.replicas())
         for (const archive of await app.backups.list({ store: name }))
           if (!archives.some(({ id }) => id === archive.id)) archives.push(archive);

@@ -121,12 +121,16 @@ export const recover: Command = {
   path: ['request', 'recover'],
   summary: 'request the recovery of stacks from an archive',
   details:
-    'Creates a signed commit and tag, which --pr or --push publishes. Accepts a group archive or the archive of a single stack.',
+    'Creates a signed commit and tag, which --pr or --push publishes. Accepts a group archive, or an archive for each stack.',
   usage: '--archive ID|latest --stacks NAME,… --reason TEXT',
   example: 'windlass request recover --archive 4be1c2d07a31 --stacks pg,sso --reason "the host burned down" --pr',
   arity: [0, 0],
   flags: {
-    archive,
+    archive: {
+      ...archive,
+      value: 'ID,…|latest',
+      help: 'IDs from `windlass backups list`, or `latest`; default: choose from a list',
+    },
     stacks: { type: 'string', value: 'NAME,…', help: "the stacks to recover; '*@NODE' selects all of a node's" },
     node: { ...node, help: 'recover onto this node, and replace the copies on their old node' },
     rename: {
