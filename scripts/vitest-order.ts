@@ -13,7 +13,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/nodes-data': 150,
   'integration/nodes-adopt': 120,
   'integration/nodes': 150,
-  'integration/gitea-recovery': 150,
+  'integration/gitea-recovery': 200,
   'integration/runtime-contract': 140,
   'e2e/round-trip': 131,
   'integration/swarm': 130,

@@ -64,6 +64,7 @@ async function main(): Promise<number> {
     checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),
     surveyEngines: async (flags, signal) =>
       (await import('./bootstrap/survey-engines.ts')).surveyEngines(flags, signal),
+    newHost: () => import('./bootstrap/new-host/restore-controller.ts'),
     bundled: async () => readBundledApps(),
     env: process.env,
     connect: async (server) => (await import('./bootstrap/remote.ts')).connectToServer(server),

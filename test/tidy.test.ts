@@ -50,7 +50,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['backup'],
   ['restore'],
   ['requests'],
-  ['published'],
+  ['published', 'self-backup'],
   ['preview', 'pull-requests'],
   ['notify'],
 ];

@@ -14,6 +14,7 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   'WINDLASS_WEBHOOK_SECRET WINDLASS_WEBHOOK_SECRET_FILE': 'the webhook secret, as text or in a file, unless `api.webhookSecretFile` is set',
   WINDLASS_SERVER: "the address of a controller's HTTP API, like `--server`",
   WINDLASS_CA_FILE: 'the certificate authority of that address, like `--ca-file`',
+  WINDLASS_KIT_PASSPHRASE: 'the passphrase of a recovery kit, instead of the prompt',
   WINDLASS_AGE_KEY: "the vault's age key; it takes precedence over a key file",
   WINDLASS_VAULT_TOKEN: 'the OpenBao or Vault token, unless `vault.tokenFile` is set',
   'WINDLASS_SECRET_*': 'values that `ref+env://` may read',

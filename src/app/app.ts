@@ -34,6 +34,8 @@ import { countRequests } from './requests/count.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
+import { takeOver } from './self-backup/take-over.ts';
+import { writeKit } from './self-backup/write-kit.ts';
 import { useLastFetch } from './serving/fetched-source.ts';
 import { createServingService } from './serving/serving.ts';
 import { listSessions, revokeSessions } from './serving/sessions.ts';
@@ -201,6 +203,8 @@ export class App {
       sessions: expose(ctx, listSessions),
       revokeSessions: expose(ctx, revokeSessions),
       doctor: expose(ctx, runDoctor),
+      writeKit: expose(ctx, writeKit),
+      takeOver: expose(ctx, thenPublish(takeOver, { force: true })),
       testReceivers: expose(ctx, testReceivers),
     };
   }

@@ -28,6 +28,7 @@ import type { HeartbeatMonitor, Receiver } from '../ports/receiver.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
+import { openInstallation } from './installation.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
 import { type OpenNodes, openNodes } from './nodes.ts';
 import type { DependencyOptions, TrustOptions } from './options.ts';
@@ -74,12 +75,9 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const secrets = openSecrets(options, stateDir, clock, source, state);
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
-  const archives = openArchiveBackend(
-    stateDir,
-    options.archives ?? {},
-    { secret: secrets.resolveSetting, identity: secrets.identity, env: process.env, redactor },
-    state,
-  );
+  const storeTools = { secret: secrets.resolveSetting, identity: secrets.identity, env: process.env, redactor };
+  const archives = openArchiveBackend(stateDir, options.archives ?? {}, storeTools, state);
+  const installation = openInstallation(options, { stateDir, overlay }, storeTools);
   const stopCleaningScratch = cleanScratchPeriodically(stateDir);
   return {
     clock,
@@ -92,6 +90,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     checkSharedPaths: nodes.local.checkSharedPaths,
     net: { http: sendHttpRequest, lookup: lookupDnsRecords },
     archives,
+    installation,
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
     pullRequestMirror,
@@ -127,6 +126,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       stopCleaningScratch();
       // An unreachable store must not prevent the exit. This writer's record there expires on its own.
       await archives.store.close().catch(() => {});
+      await installation.close();
       await closeSource();
       ledger?.close();
       await nodes.close();

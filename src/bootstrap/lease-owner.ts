@@ -10,3 +10,10 @@ export function hasEnded(owner: string): boolean {
   if (host !== hostname() || !/^\d+$/.test(pid ?? '')) return false;
   return !isAlive({ pid: Number(pid), born: born.join(':') });
 }
+
+/** Returns null unless the owner is a process of this host since its last boot. A new host may have the old one's name. */
+export function isRunningHere(owner: string): boolean | null {
+  const [host, , bootId] = owner.split(':');
+  const isHere = host === hostname() && bootId !== '' && bootId === ownIdentity.born.split(':')[0];
+  return isHere ? !hasEnded(owner) : null;
+}

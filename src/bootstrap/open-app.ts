@@ -8,6 +8,7 @@ import { LOCAL_NODE } from '../core/state/placement.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
+import { assertBootstrapFinished } from './new-host/unfinished.ts';
 import { readConfigFile } from './settings/config-file.ts';
 import { loadSettings } from './settings/load.ts';
 import { findEnclosingClone } from './settings/source.ts';
@@ -21,6 +22,7 @@ export async function openApp(
   needs: RequiredResources,
   checksPaths: boolean,
   warn: (line: string) => void,
+  isBootstrap = false,
 ): Promise<OpenedApp> {
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
@@ -35,7 +37,11 @@ export async function openApp(
   const { source, unsupported, pollMs, intervalMs, schedule, ...configured } = settings;
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
-  const [{ openDependencies }, { App }] = await Promise.all([import('./dependencies.ts'), import('../app/app.ts')]);
+  const [{ openDependencies }, { App }, { watchChanges }] = await Promise.all([
+    import('./dependencies.ts'),
+    import('../app/app.ts'),
+    import('../app/self-backup/after-command.ts'),
+  ]);
   // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
   // repository.
   const isScratch = detached && flags['state'] === undefined;
@@ -46,6 +52,7 @@ export async function openApp(
     stateDir: scratch ?? configured.stateDir,
     ...(needs === 'snapshot' ? { snapshot } : {}),
   };
+  if (!isBootstrap) assertBootstrapFinished(options.stateDir);
   // This placeholder is never fetched. It allows opening the state, which records the real source.
   const placeholder: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
   let deps = await openDependencies({ ...options, source: source ?? placeholder });
@@ -69,6 +76,8 @@ export async function openApp(
       throw error;
     });
   const app = new App(deps);
+  // A bootstrap backs the controller up itself, once its state is complete.
+  const backUpChanges = isBootstrap ? null : watchChanges(deps, warn);
   return {
     app,
     startServer: async (lifetime) => (await import('./server.ts')).startConfiguredServer(app, deps, flags, lifetime),
@@ -76,6 +85,7 @@ export async function openApp(
     ...(intervalMs === undefined ? {} : { intervalMs }),
     ...(schedule === undefined ? {} : { schedule }),
     async close() {
+      await backUpChanges?.();
       await deps.close();
       if (scratch) rmSync(scratch, { recursive: true, force: true });
     },

@@ -6,12 +6,21 @@ import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
 import type { HostAccessPolicy } from '../core/host-access/policy.ts';
 import type { HeartbeatSettings, ReceiverSettings } from '../core/notify/receiver-settings.ts';
-import type { SecretStore } from '../core/spec/kinds/controller.ts';
+import type { Controller, SecretStore } from '../core/spec/kinds/controller.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 
+export interface SettingsFile {
+  /** An absolute path, the same however the command line named the file's folder. */
+  readonly path: string;
+  readonly text: string;
+  readonly config: Controller;
+}
+
 export interface DependencyOptions {
+  /** The windlass.yaml that these options come from. */
+  readonly settingsFile?: SettingsFile;
   /** The directory is created with mode 0700 if it is missing. */
   readonly stateDir: string;
   readonly source: SourceSpec;

@@ -36,6 +36,7 @@ export interface CliOptions extends AddressSources {
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly surveyEngines?: CommandContext['surveyEngines'];
+  readonly newHost?: CommandContext['newHost'];
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   /** Supplies WINDLASS_SERVER and the credentials for it. */
   readonly env?: Environment;
@@ -92,6 +93,8 @@ async function runCommand(options: CliOptions): Promise<number> {
       ...(options.connectForge ? { connectForge: options.connectForge } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
       ...(options.surveyEngines ? { surveyEngines: options.surveyEngines } : {}),
+      ...(options.newHost ? { newHost: options.newHost } : {}),
+      env: options.env ?? {},
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },
       stop,

@@ -5,6 +5,7 @@ import type { Call } from '../app/call.ts';
 import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
+import type { BootstrapInput, BootstrapResult, KitCheck } from '../app/self-backup/report.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import type { EngineSurvey } from '../core/init/engine-projects.ts';
 import { parseDuration } from '../core/spec/duration.ts';
@@ -68,7 +69,15 @@ export interface ServerOptions {
   readonly stop: AbortSignal;
 }
 
+/** Restores a controller on a host that has neither settings nor a state directory yet. */
+export interface NewHost {
+  checkKit(flags: Flags, input: BootstrapInput, call: Call): Promise<KitCheck>;
+  restoreController(flags: Flags, input: BootstrapInput, call: Call): Promise<BootstrapResult>;
+}
+
 export interface CommandContext {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly newHost?: () => Promise<NewHost>;
   readonly io: Io;
   readonly flags: Flags;
   readonly args: readonly string[];

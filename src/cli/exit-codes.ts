@@ -8,6 +8,9 @@ export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, ref
 
 const FAULT_EXITS: Partial<Record<Fault['code'], number>> = {
   LOCK_HELD: EXIT.locked,
+  BOOTSTRAP_UNFINISHED: EXIT.locked,
+  CONTROLLER_ALIVE: EXIT.locked,
+  CONTROLLER_REPLACED: EXIT.locked,
   USAGE: EXIT.usage,
   NOT_FOUND: EXIT.usage,
   COMPOSE_INVALID: EXIT.usage,

@@ -11,7 +11,17 @@ export interface HelpSection {
 /** The help lists all other commands by name only, so that it fits on one screen. */
 export const HELP_SECTIONS: readonly HelpSection[] = [
   { title: 'Set up', rows: ['init', 'validate', 'doctor'] },
-  { title: 'Deploy', rows: ['plan', 'diff', 'apply', 'run', 'reconcile', 'rollback', 'prune'] },
+  {
+    title: 'Deploy',
+    rows: [
+      { names: ['plan', 'diff'], summary: 'show what a deploy would change, or one stack in detail' },
+      'apply',
+      'run',
+      'reconcile',
+      'rollback',
+      'prune',
+    ],
+  },
   {
     title: 'Inspect',
     rows: [

@@ -42,11 +42,13 @@ import { command as history } from './commands/status/history.ts';
 import { command as logs } from './commands/status/logs.ts';
 import { command as trace } from './commands/status/trace.ts';
 import { command as wait } from './commands/status/wait.ts';
+import { command as bootstrap } from './commands/system/bootstrap.ts';
 import { command as completion } from './commands/system/completion.ts';
 import { command as doctor } from './commands/system/doctor.ts';
 import { command as explain } from './commands/system/explain.ts';
 import * as nodes from './commands/system/nodes.ts';
 import * as notify from './commands/system/notify.ts';
+import { command as recoveryKit } from './commands/system/recovery-kit.ts';
 import * as sessions from './commands/system/sessions.ts';
 import { accept } from './commands/trust/accept.ts';
 import { init as initTrust } from './commands/trust/init.ts';
@@ -105,6 +107,8 @@ export const COMMANDS: readonly Command[] = [
   replicas.replicate,
   replicas.fetchArchive,
   acceptStore,
+  recoveryKit,
+  bootstrap,
   request.restore,
   request.recover,
   request.clone,

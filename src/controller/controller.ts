@@ -34,6 +34,7 @@ import { Queue, type ReconcileResult } from './queue.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
 import type { ControllerScope } from './scope.ts';
+import { SELF_BACKUP_CHECK_MS, SelfBackupSchedule } from './self-backup-schedule.ts';
 import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
 import { STATUS_CHECK_MS, StatusPublisher } from './status-publisher.ts';
@@ -69,7 +70,9 @@ const HEARTBEAT_MS = 5_000;
 const PULL_REQUEST_POLL_MS = 60_000;
 
 export class Controller {
-  /** Aborts with a LOCK_HELD fault when another controller takes over. All work is aborted; call `stop` next. */
+  /**
+   * Aborts with LOCK_HELD or CONTROLLER_REPLACED when another controller takes over. All work is aborted; call `stop` next.
+   */
   readonly replaced: AbortSignal;
   readonly #lease: ControllerLease;
   readonly #options: ControllerOptions;
@@ -81,6 +84,7 @@ export class Controller {
   readonly #replication: Replication;
   readonly #drills: DrillSchedule;
   readonly #status: StatusPublisher;
+  readonly #selfBackup: SelfBackupSchedule;
   readonly #stop = new AbortController();
   readonly #abort = new AbortController();
   readonly #stopped = new AbortController();
@@ -96,11 +100,6 @@ export class Controller {
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
     this.#lease = new ControllerLease(deps);
-    this.replaced = this.#lease.lost;
-    this.replaced.addEventListener('abort', () => {
-      this.#stop.abort(this.replaced.reason);
-      this.#abort.abort(this.replaced.reason);
-    });
     const headStart = new HeadStart(deps.clock);
     const queue: Queue = new Queue({
       clock: deps.clock,
@@ -133,6 +132,12 @@ export class Controller {
       onTiming: options.onTiming,
     };
     this.#scope = scope;
+    this.#selfBackup = new SelfBackupSchedule(scope, options.pollMs);
+    this.replaced = AbortSignal.any([this.#lease.lost, this.#selfBackup.replaced]);
+    this.replaced.addEventListener('abort', () => {
+      this.#stop.abort(this.replaced.reason);
+      this.#abort.abort(this.replaced.reason);
+    });
 
     const fleetStatus = new FleetStatus(scope);
     const dependencyGate = new DependencyGate(scope);
@@ -162,6 +167,7 @@ export class Controller {
 
   /** Starts the watches, and resolves after the first fetch and resync. */
   async start(): Promise<void> {
+    if (this.#selfBackup.isEnabled) await this.#selfBackup.assertNotReplaced();
     this.#lease.acquire();
     void this.#renewLeaseUntilStopped();
     await runUnderOnly(this.#lease, () => this.#startLoops());
@@ -170,6 +176,8 @@ export class Controller {
   /** Use this instead of `start`. It does all the work that is due now, and starts no watches. Call `stop` next. */
   async runOnce(): Promise<readonly PassProblem[]> {
     this.#isSinglePass = true;
+    if (this.#selfBackup.isEnabled) await this.#selfBackup.assertNotReplaced();
+    this.#stop.signal.throwIfAborted();
     const startedAtMs = this.#scope.deps.clock.nowMs();
     this.#lease.acquire();
     void this.#renewLeaseUntilStopped();
@@ -190,6 +198,7 @@ export class Controller {
         }
         await this.#createHeartbeat()?.beat();
         await this.#status.runDue();
+        await this.#selfBackup.finish(true);
         await (await this.#createPullRequestReporter())?.run();
       });
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
@@ -253,6 +262,7 @@ export class Controller {
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
+      ...(deps.installation ? [poll(clock, SELF_BACKUP_CHECK_MS, signal, () => this.#selfBackup.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );
     for (const node of this.#nodes.all) {
@@ -322,6 +332,7 @@ export class Controller {
     await Promise.allSettled([...this.#nodes.all.map((node) => node.stop()), ...this.#loops, this.#source.idle()]);
     await this.#source.requests.idle();
     await this.#pullRequests?.idle();
+    if (this.#selfBackup.isEnabled && !this.replaced.aborted) await this.#selfBackup.finish(false);
     this.#stopped.abort();
     this.#lease.release();
   }

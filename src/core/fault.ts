@@ -382,6 +382,23 @@ export const FAULTS = {
     retry: 'manual',
     help: 'check `--listen`, and `api.listen` and `api.tls` in windlass.yaml; `ss -ltnp` shows which program uses a port',
   },
+  KIT_INVALID: { retry: 'manual', help: 'use a complete copy of the file that `windlass recovery-kit` wrote' },
+  KIT_KEY_WRONG: {
+    retry: 'manual',
+    help: "give the kit's passphrase at the prompt or in WINDLASS_KIT_PASSPHRASE, or its age key with `--identity`",
+  },
+  BOOTSTRAP_UNFINISHED: {
+    retry: 'manual',
+    help: 'let the bootstrap finish, or run `windlass bootstrap FILE` again; to give it up, empty the state directory',
+  },
+  CONTROLLER_ALIVE: {
+    retry: 'manual',
+    help: 'stop the old controller, because two would undo each other; if you cannot, add `--force`, and it stops once it sees the new one',
+  },
+  CONTROLLER_REPLACED: {
+    retry: 'manual',
+    help: 'leave this controller off. To return to this host, stop the other one, move the files of the state directory away except `archives` and `stacks`, and run `windlass bootstrap FILE`',
+  },
   NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
   USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;

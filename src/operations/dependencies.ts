@@ -5,6 +5,7 @@ import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Forge } from '../ports/forge.ts';
+import type { Installation } from '../ports/installation.ts';
 import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { NodeConnection } from '../ports/node-connection.ts';
@@ -89,6 +90,8 @@ export interface Dependencies extends NodePorts {
   /** The receivers of notifications. Absent if the settings name none. */
   readonly receivers?: readonly Receiver[];
   readonly heartbeat?: HeartbeatMonitor;
+  /** What the controller's own backup reads and writes. Absent if the host is simulated. */
+  readonly installation?: Installation;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

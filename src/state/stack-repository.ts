@@ -28,6 +28,10 @@ export class StackRepository<T> extends Repository<T> {
     this.#options = options;
   }
 
+  deleteAllOf(stack: string): void {
+    for (const id of this.#options.isNested ? this.entries(`${stack}/`).keys() : [stack]) this.delete(id);
+  }
+
   selectKeysToClear(stack: string, occasion: ClearOccasion): readonly KeySelection[] {
     const { clearOn = [], isNested } = this.#options;
     if (clearOn !== 'always' && !clearOn.includes(occasion)) return [];

@@ -62,6 +62,21 @@ export class State {
     this.#store.deleteStack(name, keys);
   }
 
+  /**
+   * Deletes what describes a deployment that was lost with its host. The holds stay, as do the stack's backups, its
+   * rollbacks and its overlay pins. The deployment's own record goes last, so that a crash does not hide the rest.
+   */
+  forgetDeployment(name: string): void {
+    const { installing, overlayPins, rollbacks, rejectedImages, lastBackups, lastDrills, lastPassedDrills, ...lost } =
+      this.stack;
+    for (const repository of Object.values(lost)) repository.deleteAllOf(name);
+    this.#store.deleteAttempt(name);
+    this.#store.putWritten(name, {});
+    this.#store.putConditions(name, []);
+    installing.delete(name);
+    this.#store.deleteApplied(name);
+  }
+
   /** Stores all that `change` writes to the given scope in one transaction, or nothing if it throws. */
   updateNotify<T>(change: (scope: NotifyScope) => T): T {
     const written = new Map<string, unknown>();

@@ -1,22 +1,25 @@
-// Follows the guide for a new host with real Gitea, PostgreSQL and MinIO: the stacks are backed up to an encrypted
-// replica and lost. A signed request then recovers them on an empty engine, with only the configuration and the age key.
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+// Follows the guide "Recover a lost host" with real Gitea, PostgreSQL and MinIO. The host is lost with all its files, and
+// the fleet comes back on an empty engine from the recovery kit, git and an encrypted replica.
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SigningFixture } from '../cli/signing-fixture.ts';
-import { docker, Fleet, until } from '../e2e/fleet.ts';
-import { PROGRAM } from '../program.ts';
+import { docker, Fleet } from '../e2e/fleet.ts';
 import { findServerProgram, freePort, MINIO_KEYS, type RunningServer, startMinio } from '../servers.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
 import { ensureImage } from './app-images/debian-image.ts';
 import { GITEA_IMAGE } from './app-images/gitea-image.ts';
+import { GuideShell, readGuide } from './guides/lost-host.ts';
 
-const DATABASE = 'wlt-forge-db';
-const GITEA = 'wlt-forge';
+const PREFIX = 'wlt-lost-';
+const [BLOG, GITEA, DATABASE, MAILER, WIKI] = ['blog', 'forge', 'forge-db', 'mailer', 'wiki'].map(
+  (name) => PREFIX + name,
+) as [string, string, string, string, string];
 const POSTGRES_IMAGE = 'windlass-test/postgres:15';
+const BUSYBOX_IMAGE = 'windlass-test/busybox:1';
 /** The hook must quote this correctly. */
 const ADMIN = { name: 'gitea-admin', password: `it's a \\ "pass" $word` };
 /** Only the database knows this password, so no hook can reset it. */
@@ -31,29 +34,32 @@ const response = await fetch(url, JSON.parse(options));
 console.log(JSON.stringify({ status: response.status, body: await response.json().catch(() => null) }));`;
 
 const people = new SigningFixture();
-const stateDir = people.file('state');
+/** Everything in this folder is lost with the first host. */
+const disk = people.file('disk');
+const [settingsDir, stateDir, overlay] = ['etc', 'state', 'checkout'].map((name) => join(disk, name)) as [
+  string,
+  string,
+  string,
+];
+const inherited = Object.entries(process.env).filter(([name]) => name.startsWith('DOCKER_'));
+const shell = new GuideShell(
+  people.folder,
+  { ...people.env, DOCKER_CONFIG: join(homedir(), '.docker'), ...Object.fromEntries(inherited) },
+  { [PREFIX]: '', [settingsDir]: '/etc/windlass', [stateDir]: '/var/lib/windlass' },
+);
 /** Removes the first host's containers, networks and volumes. */
 const firstHost = new Fleet();
 let minio: RunningServer | undefined;
 let newEngine: PrivateEngine | undefined;
-let controller: ChildProcess | undefined;
 let port: number;
-let transcript = '';
 
-const getEnvironment = () => ({ ...process.env, ...(newEngine ? { DOCKER_HOST: newEngine.host } : {}) });
+const windlass = (command: string): Promise<string> => shell.succeed(`windlass ${command}`, settingsDir);
+const runInApp = (stack: string, script: string): string =>
+  docker(...(newEngine ? ['--host', newEngine.host] : []), 'exec', `${stack}-app-1`, 'sh', '-c', script);
 
-async function windlass(args: readonly string[], input = ''): Promise<string> {
-  const running = promisify(execFile)(process.execPath, [PROGRAM, ...args], {
-    cwd: people.folder,
-    env: getEnvironment(),
-    timeout: TIMEOUT_MS,
-  });
-  running.child.stdin?.end(input);
-  const { stdout, stderr } = await running.catch((error) => {
-    throw new Error(`${error.message}${error.stdout}`);
-  });
-  transcript += stdout + stderr;
-  return stdout.trim();
+function writeToDisk(path: string, text: string, mode = 0o600): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text, { mode });
 }
 
 /** Runs a program where the current engine publishes its ports. */
@@ -72,17 +78,20 @@ async function callApi({ name, password }: Account, method: string, path: string
 
 const getCloneUrl = (): string => `http://${USER.name}:${USER.password}@127.0.0.1:${port}/${USER.name}/notes.git`;
 
+const formatCompose = (service: string, rest = ''): string => `services:
+  app: { image: "${BUSYBOX_IMAGE}", network_mode: none, command: [sleep, 1d], stop_signal: SIGKILL, ${service} }
+${rest}`;
+
 beforeAll(async () => {
-  firstHost.owns(GITEA, DATABASE);
+  firstHost.owns(GITEA, DATABASE, BLOG, WIKI, MAILER);
   firstHost.removeLeftovers();
   await ensureImage(GITEA_IMAGE);
   minio = await startMinio(findServerProgram('minio').path);
   port = await freePort();
-  const header = 'apiVersion: windlass/v1\nkind: Stack\ngroup: forge\n';
-  people.commitFile(`stacks/${DATABASE}.yaml`, `${header}app: postgres\nvars: { image: "${POSTGRES_IMAGE}" }\n`);
-  people.commitFile(
-    `stacks/${GITEA}.yaml`,
-    `${header}app: gitea
+  const header = 'apiVersion: windlass/v1\nkind: Stack\n';
+  const files = {
+    [`stacks/${DATABASE}.yaml`]: `${header}app: postgres\nvars: { image: "${POSTGRES_IMAGE}" }\n`,
+    [`stacks/${GITEA}.yaml`]: `${header}app: gitea
 integrate: { database: ${DATABASE} }
 ports: { gitea: ["127.0.0.1:${port}:3000"] }
 vars:
@@ -91,28 +100,42 @@ vars:
   adminPassword: ref+vault://admin
   settings: { "": { APP_NAME: Forge }, cron.update_checker: { ENABLED: false } }
 `,
-  );
+    [`${BLOG}/compose.yaml`]: formatCompose('env_file: .env, volumes: ["../media:/media"]'),
+    [`${WIKI}/compose.yaml`]: formatCompose(
+      'secrets: [token], volumes: ["../media:/media", "./wiki.ini:/wiki.ini:ro"]',
+      'secrets: { token: { file: ./token } }\n',
+    ),
+    [`${MAILER}/compose.yaml`]: formatCompose('environment: { KEY: "$KEY" }'),
+    [`${MAILER}/stack.yaml`]: `${header}vars: { KEY: "ref+vault://smtp" }\n`,
+  };
+  for (const [path, text] of Object.entries(files)) people.commitFile(path, text);
   people.signAs('anna');
   const admins = ['anna', 'bert'].flatMap((name) => ['--admin', `${name}=${people.file(`${name}.pub`)}`]);
   const anchor = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);
   expect(anchor.code, anchor.err).toBe(0);
   people.git('remote', 'add', 'origin', firstHost.bare);
   people.git('push', '-q', 'origin', 'main');
-  const credentials = `AWS_ACCESS_KEY_ID=${MINIO_KEYS.accessKeyId}\nAWS_SECRET_ACCESS_KEY=${MINIO_KEYS.secretAccessKey}\n`;
-  writeFileSync(people.file('s3'), credentials, { mode: 0o600 });
-  writeFileSync(
-    people.file('windlass.yaml'),
+  writeToDisk(join(overlay, BLOG, '.env'), 'BLOG_PASSWORD=only-in-the-dotenv\n');
+  writeToDisk(join(overlay, WIKI, 'token'), 'only-in-the-file', 0o640);
+  writeToDisk(join(overlay, WIKI, 'wiki.ini'), 'untracked', 0o644);
+  writeToDisk(join(overlay, 'media', 'first'), 'adopted\n', 0o644);
+  const { accessKeyId, secretAccessKey } = MINIO_KEYS;
+  writeToDisk(join(settingsDir, 's3'), `AWS_ACCESS_KEY_ID=${accessKeyId}\nAWS_SECRET_ACCESS_KEY=${secretAccessKey}\n`);
+  writeToDisk(
+    join(settingsDir, 'windlass.yaml'),
     `apiVersion: windlass/v1
 kind: Controller
 state: ${stateDir}
-sources: [{ url: "${firstHost.bare}", poll: 1s }]
+overlay: ${overlay}
+sources: [{ url: "${firstHost.bare}", status: {} }]
+reconcile: { settle: 1s }
 archives:
   replicas:
     - name: offsite
       kind: s3
       url: http://127.0.0.1:${minio.port}
       bucket: archives
-      credentialsFile: ${people.file('s3')}
+      credentialsFile: ${join(settingsDir, 's3')}
       encrypt: true
 ${anchor.out}
 `,
@@ -120,21 +143,21 @@ ${anchor.out}
 }, TIMEOUT_MS);
 
 afterAll(async () => {
-  if (controller && controller.exitCode === null && controller.kill('SIGKILL')) await once(controller, 'close');
   await newEngine?.stop();
   await minio?.stop();
   await firstHost.dispose();
   people.close();
 }, TIMEOUT_MS);
 
-describe('Gitea on PostgreSQL', { timeout: TIMEOUT_MS }, () => {
-  let archive: string;
-  let signingKey: string;
+describe('a lost host', { timeout: TIMEOUT_MS }, () => {
   let commit: string;
+  let request: string;
 
-  it('deploys with an administrator and accepts a push', async () => {
-    await windlass(['vault', 'set', 'admin', '--scope', `stack/${GITEA}`], ADMIN.password);
-    await windlass(['apply', '--yes', '--settle', '1s']);
+  it('ran Gitea with an administrator and a repository', async () => {
+    shell.env['PASSWORD'] = ADMIN.password;
+    await shell.succeed(`printf %s "$PASSWORD" | windlass vault set admin --scope stack/${GITEA}`, settingsDir);
+    await shell.succeed(`printf only-in-the-old-vault | windlass vault set smtp --scope stack/${MAILER}`, settingsDir);
+    await windlass('apply --yes');
     const user = { username: USER.name, password: USER.password, email: 'dora@example.org' };
     const created = await callApi(ADMIN, 'POST', '/admin/users', { ...user, must_change_password: false });
     expect(created).toMatchObject({ status: 201 });
@@ -145,62 +168,68 @@ describe('Gitea on PostgreSQL', { timeout: TIMEOUT_MS }, () => {
     await runClient('git', '-C', people.fleet, 'push', '--quiet', getCloneUrl(), 'main');
     commit = people.git('rev-parse', 'main');
     expect(await callApi(USER, 'POST', '/repos/dora/notes/issues', { title: 'Käse' })).toMatchObject({ status: 201 });
+    runInApp(BLOG, 'echo posted > /media/second');
   });
 
-  it('backs up the group to an encrypted replica', async () => {
+  it('had a kit, and left nothing readable in the replica', async () => {
+    await shell.follow(readGuide('Prepare'), settingsDir);
+    // What follows happens after the kit was written.
+    await shell.succeed(`printf only-in-the-vault | windlass vault set smtp --scope stack/${MAILER}`, settingsDir);
     // The recovery must reset this password to the one in the vault.
     const changed = { login_name: ADMIN.name, password: 'changed-in-gitea' };
     expect(await callApi(ADMIN, 'PATCH', `/admin/users/${ADMIN.name}`, changed)).toMatchObject({ status: 200 });
-    archive = await windlass(['backup', '--group', 'forge']);
-    await windlass(['backups', 'replicate']);
-    signingKey = /signed by\s+(\S+)/.exec(await windlass(['backups', 'show', archive]))?.[1] ?? '';
+    for (const stack of [DATABASE, GITEA, BLOG, WIKI]) await windlass(`backup ${stack}`);
+    await windlass('backups replicate');
     const objects = readdirSync(join(minio!.folder, 'data/archives'), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => readFileSync(join(entry.parentPath, entry.name)));
     expect(objects.some((bytes) => bytes.includes('age-encryption.org/v1'))).toBe(true);
-    expect(objects.filter((bytes) => bytes.includes(GITEA) || bytes.includes('GITEA__'))).toEqual([]);
+    expect(objects.filter((bytes) => /wlt-lost-|GITEA__|only-in-the/.test(bytes.toString('latin1')))).toEqual([]);
+    // The clone pins the key of the status document.
+    expect(await shell.succeed('windlass backups list --published', people.fleet)).toContain(GITEA);
   });
 
-  it('is recovered on an empty engine by a signed request', async () => {
-    const ageKey = readFileSync(join(stateDir, 'age.key'));
-    docker('rm', '--force', '--volumes', `${GITEA}-gitea-1`, `${DATABASE}-postgres-1`);
-    rmSync(stateDir, { recursive: true });
-    newEngine = await startPrivateEngine({ images: [GITEA_IMAGE.tag, POSTGRES_IMAGE] });
-    mkdirSync(stateDir, { mode: 0o700 });
-    writeFileSync(join(stateDir, 'age.key'), ageKey, { mode: 0o600 });
+  it('gets its controller back, although the first bootstrap is killed', async () => {
+    const containers = docker('ps', '--all', '--quiet', '--filter', `name=${PREFIX}`).split('\n');
+    docker('rm', '--force', '--volumes', ...containers);
+    rmSync(disk, { recursive: true });
+    newEngine = await startPrivateEngine({ images: [GITEA_IMAGE.tag, POSTGRES_IMAGE, BUSYBOX_IMAGE] });
+    shell.env['DOCKER_HOST'] = newEngine.host;
 
-    expect(await windlass(['backups', 'list', '--store', 'offsite', '-o', 'json'])).toContain(archive);
-    await windlass(['backups', 'fetch', archive, '--from', 'offsite', '--trust-key', signingKey]);
-    await windlass(['trust', 'accept', commit]);
-    // A new ledger accepts only later signatures, whose times are whole seconds.
-    const acceptedAt = Math.floor(Date.now() / 1_000);
-    await until(Date.now, (nowMs) => Math.floor(nowMs / 1_000) > acceptedAt);
-    const request = ['request', 'recover', '--archive', archive, '--stacks', `${GITEA},${DATABASE}`, '--id', 'back'];
-    // The test images have no registry digest, and the new engine's image store gives them other IDs.
-    const requested = await people.runAs('anna', ...request, '--images', 'current', '--reason', 'the host failed');
-    expect(requested.code, requested.err).toBe(0);
+    const killer = `NODE_OPTIONS=--import=${resolve(import.meta.dirname, '../bootstrap/kill-at-sync.mjs')}`;
+    await shell.run(`${killer} KILL_ONCE_EXISTS=${stateDir}/windlass.db windlass bootstrap ~/kit.age`, people.folder);
+    expect(existsSync(join(stateDir, 'windlass.db'))).toBe(true);
+    expect(await shell.run('windlass run --once', settingsDir)).toMatchObject({
+      code: 6,
+      output: expect.stringContaining('BOOTSTRAP_UNFINISHED'),
+    });
+
+    const report = await shell.follow(readGuide('Restore the controller'), people.folder);
+    request = /^ {2}(windlass request recover .*)$/m.exec(report)?.[1] ?? '';
+    expect(statSync(join(overlay, WIKI, 'token')).mode & 0o777).toBe(0o640);
+  });
+
+  it('deploys only the stack without data before the recovery is approved', async () => {
+    const [step] = readGuide('Request the recovery');
+    shell.compare(step!.command, request);
+    const output = await shell.succeed(`${request} --id back --yes`, people.fleet);
+    shell.compare(step!.shown, output);
+    expect(output).not.toContain('cannot confirm');
+    await windlass('run --once');
+    expect(docker('--host', newEngine!.host, 'ps', '--all', '--format', '{{.Names}}')).toBe(`${MAILER}-app-1`);
+    expect(runInApp(MAILER, 'echo $KEY')).toBe('only-in-the-vault');
+  });
+
+  it('gets its rows, files and passwords back, and follows git', async () => {
     for (const name of ['anna', 'bert'] as const) {
-      const approved = await people.runAs(name, 'approve', 'back');
-      expect(approved.code, approved.err).toBe(0);
+      people.signAs(name);
+      await shell.succeed('windlass approve back --push --yes', people.fleet);
     }
-    people.git('push', '-q', 'origin', 'main');
-
-    let log = '';
-    controller = spawn(process.execPath, [PROGRAM, 'run', '--settle', '1s'], {
-      cwd: people.folder,
-      env: getEnvironment(),
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    for (const stream of [controller.stdout, controller.stderr]) stream?.on('data', (chunk) => (log += chunk));
-    await until(
-      () => log,
-      (text) => /request back (?:succeeded|failed|indeterminate|refused|expired)/.test(text),
-      400_000,
-    );
-    transcript += log;
-    expect(JSON.parse(await windlass(['requests', 'back', '-o', 'json'])), log).toMatchObject({
-      snapshot: { state: 'succeeded' },
-    });
+    await shell.follow([...readGuide('Start the controller'), ...readGuide('Check the result')], settingsDir);
+    const stacks: { revision: string; holds: unknown[] }[] = JSON.parse(await windlass('get -o json 2>/dev/null'));
+    const tip = people.sh('git', '-C', firstHost.bare, 'rev-parse', 'main');
+    expect(stacks).toMatchObject(Array(5).fill({ revision: tip, holds: [] }));
+    expect(await shell.succeed('windlass requests --published', people.fleet)).toMatch(/back .*succeeded/);
 
     expect(await callApi(USER, 'GET', '/user')).toMatchObject({ status: 200, body: { login: USER.name } });
     expect(await callApi({ ...USER, password: 'another' }, 'GET', '/user')).toMatchObject({ status: 401 });
@@ -209,23 +238,22 @@ describe('Gitea on PostgreSQL', { timeout: TIMEOUT_MS }, () => {
     expect(people.sh('git', '-C', 'notes', 'rev-parse', 'HEAD')).toBe(commit);
     const users = await callApi(ADMIN, 'GET', '/admin/users');
     expect(users.body).toMatchObject([{ login: USER.name }, { login: ADMIN.name }]);
-    for (const stack of [GITEA, DATABASE]) await windlass(['stack', 'test', stack]);
-    await windlass(['hooks', 'log', GITEA, 'post_restore']);
-    expect(transcript).not.toMatch(/\$word|random password/);
+    for (const stack of [GITEA, DATABASE]) await windlass(`stack test ${stack}`);
+    await windlass(`hooks log ${GITEA} post_restore`);
+
+    expect(runInApp(BLOG, 'echo shared again > /media/third; echo $BLOG_PASSWORD')).toBe('only-in-the-dotenv');
+    expect(runInApp(WIKI, 'cat /media/* /wiki.ini /run/secrets/token')).toBe(
+      'adopted\nposted\nshared again\nuntrackedonly-in-the-file',
+    );
+    expect(shell.transcript).not.toMatch(/\$word|random password|only-in-the/);
   });
 
-  it('keeps the data once the stacks follow git again', async () => {
-    for (const stack of [DATABASE, GITEA]) {
-      await windlass(['resume', stack]);
-      await windlass(['wait', stack, '--revision', 'head']);
-    }
-    const branch = await callApi(USER, 'GET', '/repos/dora/notes/branches/main');
-    expect(branch.body).toMatchObject({ commit: { id: commit } });
-  });
-
-  it('fails its test when a repository is missing', async () => {
+  it('fails the test of Gitea when a repository is missing', async () => {
     const repository = '/var/lib/gitea/git/repositories/dora/notes.git';
     docker('--host', newEngine!.host, 'exec', `${GITEA}-gitea-1`, 'rm', '-r', repository);
-    await expect(windlass(['stack', 'test', GITEA])).rejects.toThrow(/dora\/notes\.git/);
+    expect(await shell.run(`windlass stack test ${GITEA}`, settingsDir)).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('dora/notes.git'),
+    });
   });
 });

@@ -115,6 +115,12 @@ const KEYS = {
     clusters: 'cluster/',
     pendingTriggers: 'nudge/',
     acknowledgedTriggers: 'nudged/',
+    selfBackup: 'self-backup',
+    variables: 'self-backup-variables',
+    savedPaths: 'self-backup-paths',
+    backupCopies: 'self-backup-copy/',
+    kit: 'recovery-kit',
+    bootstrap: 'bootstrap',
   },
 };
 

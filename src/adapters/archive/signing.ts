@@ -14,7 +14,7 @@ import { Fault } from '../../core/fault.ts';
 import { createPrivateFile, type PrivateFileFaultFactory, readPrivateFile } from '../files/private-file.ts';
 
 const SIGNATURE_FORMAT = 'windlass-signature-v1';
-const KEY_FILE = 'archive-signing.pem';
+export const SIGNING_KEY_FILE = 'archive-signing.pem';
 /** The DER prefix that precedes the 32 key bytes in an ed25519 SPKI structure. */
 const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
@@ -32,7 +32,7 @@ export interface SigningKey {
  * read or created.
  */
 export function openSigningKey(directory: string): SigningKey {
-  const path = join(directory, KEY_FILE);
+  const path = join(directory, SIGNING_KEY_FILE);
   const keyFault: PrivateFileFaultFactory = (problem, cause) =>
     new Fault('SIGNING_KEY_WRONG', `the signing key ${path} ${problem}`, { data: { path }, cause });
   const key = parseKey(readPrivateFile(path, keyFault) ?? createKey(path, keyFault), keyFault);

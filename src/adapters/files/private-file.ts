@@ -9,7 +9,8 @@ import {
   mkdirSync,
   openSync,
   readFileSync,
-  unlinkSync,
+  renameSync,
+  rmSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
@@ -47,7 +48,18 @@ export function readPrivateFile(path: string, createFault: PrivateFileFaultFacto
 }
 
 /** Returns false if another process created the file first. That file is kept. */
-export function createPrivateFile(path: string, text: string, createFault: PrivateFileFaultFactory): boolean {
+export const createPrivateFile = (path: string, text: string, createFault: PrivateFileFaultFactory): boolean =>
+  writePrivateFile(path, text, createFault, linkSync);
+
+export const replacePrivateFile = (path: string, text: string, createFault: PrivateFileFaultFactory): void =>
+  void writePrivateFile(path, text, createFault, renameSync);
+
+function writePrivateFile(
+  path: string,
+  text: string,
+  createFault: PrivateFileFaultFactory,
+  publish: (partial: string, path: string) => void,
+): boolean {
   const directory = dirname(path);
   const partial = `${path}.${randomBytes(6).toString('hex')}.partial`;
   try {
@@ -61,13 +73,13 @@ export function createPrivateFile(path: string, text: string, createFault: Priva
     }
     try {
       // Unlike rename, link fails if the name exists. It also never exposes a partly written file.
-      linkSync(partial, path);
+      publish(partial, path);
       return true;
     } catch (error) {
       if (getErrnoCode(error) === 'EEXIST') return false;
       throw error;
     } finally {
-      unlinkSync(partial);
+      rmSync(partial, { force: true });
       fsyncDirectory(directory);
     }
   } catch (error) {

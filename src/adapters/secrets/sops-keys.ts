@@ -1,8 +1,8 @@
 // Finds the age keys for SOPS files: where sops looks for them, and the vault's. They are read on each use, so a key that is
 // added later needs no restart.
 import { readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { findDefaultSopsKeyFile } from '../../core/self-backup/variables.ts';
 import { deriveAgeRecipient } from '../vault/age.ts';
 
 const MAX_KEY_FILE_BYTES = 1024 * 1024;
@@ -40,7 +40,7 @@ export async function loadSopsKeys({ env, identity, redactor }: SopsKeysInput): 
   const keyFile = env['SOPS_AGE_KEY_FILE'];
   if (keyFile?.includes('AGE-SECRET-KEY-')) problems.push('SOPS_AGE_KEY_FILE holds a key instead of a path');
   else if (keyFile) sources.set(keyFile, readKeyFile(keyFile, false));
-  const defaultFile = defaultKeyFile(env);
+  const defaultFile = findDefaultSopsKeyFile(env, process.platform === 'darwin');
   if (defaultFile) sources.set(defaultFile, readKeyFile(defaultFile, true));
   try {
     sources.set("the vault's key", identity() ?? '');
@@ -61,10 +61,4 @@ export async function loadSopsKeys({ env, identity, redactor }: SopsKeysInput): 
     if (invalidLine) problems.push(`line ${invalidLine} of ${source} is not an age key (AGE-SECRET-KEY-...)`);
   }
   return { identities, problems };
-}
-
-function defaultKeyFile({ XDG_CONFIG_HOME, HOME }: SopsKeysInput['env']): string | null {
-  const inHome = process.platform === 'darwin' ? 'Library/Application Support' : '.config';
-  const directory = XDG_CONFIG_HOME || (HOME && join(HOME, inHome));
-  return directory ? join(directory, 'sops/age/keys.txt') : null;
 }

@@ -7,6 +7,11 @@ const ARMOR = '-----BEGIN AGE ENCRYPTED FILE-----';
 
 /** Throws SECRET_REFUSED if a recipient is invalid. */
 export async function encryptWithAge(recipients: readonly string[], text: string): Promise<string> {
+  return (await import('age-encryption')).armor.encode(await encryptToBytes(recipients, text));
+}
+
+/** Like `encryptWithAge`, without the armor. */
+export async function encryptToBytes(recipients: readonly string[], content: string | Uint8Array): Promise<Uint8Array> {
   const age = await import('age-encryption');
   const encrypter = new age.Encrypter();
   for (const recipient of recipients)
@@ -21,7 +26,7 @@ export async function encryptWithAge(recipients: readonly string[], text: string
         },
       );
     }
-  return age.armor.encode(await encrypter.encrypt(text));
+  return encrypter.encrypt(content);
 }
 
 /** Returns null if no identity matches. Throws a plain Error if the input is not a valid age file. */

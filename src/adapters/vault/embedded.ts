@@ -25,7 +25,7 @@ export interface EmbeddedVault extends Vault {
   close(): void;
 }
 
-const VAULT_SCHEMA: readonly Migration[] = [
+export const VAULT_SCHEMA: readonly Migration[] = [
   {
     what: 'initial schema',
     sql: `

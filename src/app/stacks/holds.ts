@@ -6,6 +6,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonMove } from '../../operations/guards/quiesce-records.ts';
+import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { isLocked } from '../../state/leases.ts';
@@ -35,7 +36,9 @@ export async function suspendStack(
 
 export async function resumeStack(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
   await requireStack(ctx, stack);
-  const lifted = giveUpMove(ctx, stack) ? [] : liftHolds(ctx, stack);
+  // A suspension hides the hold of a stack that waits for its data, so ending it must not deploy the stack empty.
+  const isHidden = ctx.deps.store.holds(stack).some(({ kind }) => kind !== 'held');
+  const lifted = giveUpMove(ctx, stack) ? [] : liftHolds(ctx, stack, (hold) => !(isHidden && isUnrestoredHold(hold)));
   await notifyController(ctx, stack);
   return { stack, lifted };
 }

@@ -7,7 +7,9 @@ import type { OperationContext } from '../../operations/context.ts';
 const HEARTBEAT_TIMEOUT_MS = 15_000;
 
 /** The controller that runs on this state directory, if any. */
-export function findController(ctx: OperationContext): { readonly owner: string; readonly sinceMs: number } | null {
+export function findController(
+  ctx: Pick<OperationContext, 'deps'>,
+): { readonly owner: string; readonly sinceMs: number } | null {
   const stored = ctx.deps.state.controller.heartbeat.get();
   if (!stored || ctx.deps.settings.hasEnded(stored.owner)) return null;
   return ctx.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;

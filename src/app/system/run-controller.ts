@@ -9,6 +9,7 @@ import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
+import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
 import { reportTiming, runningControllers } from './running-controller.ts';
 import { getWebhookInbox } from './webhook-inbox.ts';
@@ -97,6 +98,7 @@ export function requireNoController(ctx: OperationContext): void {
 function createController(ctx: OperationContext, input: ControllerInput, log: Log): Controller {
   const { deps } = ctx;
   requireNoController(ctx);
+  leaveBackupsToController(deps);
   void deps.vault?.keepAlive?.((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
   return new Controller({
     deps,

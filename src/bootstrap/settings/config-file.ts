@@ -1,8 +1,9 @@
 // Reads windlass.yaml and validates it against its schema.
-import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename } from 'node:path';
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import type { SettingsFile } from '../options.ts';
 import { checkHeartbeat } from './heartbeat.ts';
 import { checkReceivers, hideReceiverUrls } from './notify.ts';
 import { checkReconcileSchedule } from './schedule.ts';
@@ -18,7 +19,10 @@ export class InvalidConfig extends Error {
   }
 }
 
-export async function readConfigFile(path: string | undefined): Promise<Controller | null> {
+export const readConfigFile = async (path: string | undefined): Promise<Controller | null> =>
+  (await readSettingsFile(path))?.config ?? null;
+
+export async function readSettingsFile(path: string | undefined): Promise<SettingsFile | null> {
   const file = path ?? 'windlass.yaml';
   if (!existsSync(file)) {
     if (path === undefined) return null;
@@ -26,8 +30,13 @@ export async function readConfigFile(path: string | undefined): Promise<Controll
   }
   if (statSync(file).size > MAX_CONFIG_BYTES)
     throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
-  const { checkText } = await import('../../core/spec/validate/check-document.ts');
   const text = readFileSync(file, 'utf8');
+  return { path: join(realpathSync(dirname(file)), basename(file)), text, config: await parseConfigText(file, text) };
+}
+
+/** `file` is for messages. Throws InvalidConfig. */
+export async function parseConfigText(file: string, text: string): Promise<Controller> {
+  const { checkText } = await import('../../core/spec/validate/check-document.ts');
   const checked = checkText('Controller', basename(file), text);
   if (checked.value !== null) {
     const diagnostics = [

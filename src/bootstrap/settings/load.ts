@@ -9,7 +9,7 @@ import type { ZonedSchedule } from '../../core/status/schedule.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
-import { readConfigFile } from './config-file.ts';
+import { readSettingsFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
 import { parseHeartbeat } from './heartbeat.ts';
@@ -34,7 +34,8 @@ export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
 
 /** With `detached`, a local clone may have a detached HEAD, as is usual in CI. Throws UsageError or InvalidConfig. */
 export async function loadSettings(flags: Flags, { detached = false } = {}): Promise<LoadedSettings> {
-  const config = await readConfigFile(textFlag(flags, 'config'));
+  const settingsFile = await readSettingsFile(textFlag(flags, 'config'));
+  const config = settingsFile?.config ?? null;
   const declared = config?.sources?.[0];
   const sourceOverride = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
   const url = sourceOverride ?? declared?.url;
@@ -48,6 +49,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
   const pollMs = parseOptionalDuration(declared?.poll);
   const intervalMs = parseOptionalDuration(interval);
   return {
+    ...(settingsFile && { settingsFile }),
     stateDir: resolveStateDir(state),
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
     ...(sourceOverride === undefined || sourceOverride === declared?.url

@@ -12,7 +12,7 @@ import type { Nodes } from '../nodes.ts';
 import type { ControllerScope } from '../scope.ts';
 import { addCauses } from './add-causes.ts';
 import type { Observation } from './observation.ts';
-import { observeBackups, observeReplicas } from './observe-backups.ts';
+import { observeBackups, observeReplicas, observeSelfBackups } from './observe-backups.ts';
 import { observeFleet } from './observe-fleet.ts';
 import { RequestObserver } from './observe-requests.ts';
 import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
@@ -112,6 +112,7 @@ export class Collector {
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     this.#observePart('backups', findings, () => observeBackups(observation, this.#selectBackupStacks(events)));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
+    this.#observePart('stores', findings, () => observeSelfBackups(observation));
     const finishedRequests = this.#observePart('requests', findings, () => this.#requests.observe(observation)) ?? [];
     observeRemovals(observation);
     // A single pass cannot wait, and the next one may be a day away.

@@ -1,13 +1,16 @@
-// Finds failed and overdue backups, failed drills and failing replicas.
+// Finds failed and overdue backups, failed drills, failing replicas and failing backups of the controller.
 import { clear, type Finding, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import { describeStack } from '../../core/notify/stack-findings.ts';
 import { getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { describeStore } from '../../operations/self-backup/backup-store.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Observation } from './observation.ts';
 
 /** After a downtime, the controller gets this long to start the backups that it missed. */
 const OVERDUE_DELAY_MS = 60_000;
+/** The controller contacts its stores every minute, so it also meets each short outage. */
+const SELF_BACKUP_DELAY_MS = 5 * 60_000;
 
 export function observeBackups({ scope, findings }: Observation, stacks: Iterable<string>): void {
   for (const stack of stacks) {
@@ -67,6 +70,24 @@ export function observeReplicas({ scope, problems, findings }: Observation): voi
       failure
         ? failing({ ...content, level: 'error', reason: 'ReplicationFailed' })
         : clear({ ...content, reason: isConfigured ? 'Replicated' : 'Removed' }),
+    );
+  }
+}
+
+export function observeSelfBackups({ scope, problems, findings }: Observation): void {
+  const { archives, state } = scope.deps;
+  const stores = [undefined, ...(archives?.replicas ?? []).map(({ name }) => name)].map(describeStore);
+  for (const store of new Set([...stores, ...listSubjects(problems, 'self-backup')])) {
+    const isConfigured = stores.includes(store);
+    const failure = isConfigured ? state.controller.backupCopies.get(store)?.failing : undefined;
+    const summary = failure ? 'failed' : isConfigured ? 'is up to date' : 'is no longer configured';
+    const title = `the controller's backup in ${store} ${summary}`;
+    const content = { topic: 'replication', title, message: failure?.message ?? '' };
+    findings.set(
+      toProblemKey('self-backup', store),
+      failure
+        ? failing({ ...content, level: 'error', reason: 'ControllerBackupFailed' }, SELF_BACKUP_DELAY_MS)
+        : clear({ ...content, reason: isConfigured ? 'ControllerBackedUp' : 'Removed' }),
     );
   }
 }

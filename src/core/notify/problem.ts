@@ -57,6 +57,7 @@ export type ProblemKind =
   | 'backup'
   | 'drill'
   | 'replica'
+  | 'self-backup'
   | 'node'
   | 'prune'
   | 'request'

@@ -4,6 +4,7 @@ import type { StateStore } from '../../ports/store.ts';
 import type { EngineRecord } from '../records/engine.ts';
 import type { Pin } from '../records/files.ts';
 import type { ReconcileTrigger } from '../records/reconcile-trigger.ts';
+import type { BackupCopy, BootstrapRecord, KitRecord, SelfBackupRecord } from '../records/self-backup.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
 export function defineControllerScope(store: StateStore) {
@@ -28,6 +29,16 @@ export function defineControllerScope(store: StateStore) {
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */
     acknowledgedTriggers: new Repository<Pick<ReconcileTrigger, 'id' | 'atMs'>>(store, 'nudged/'),
+
+    selfBackup: new SingleValue<SelfBackupRecord>(store, 'self-backup'),
+    /** The environment variables that the controller runs with, encrypted with its age key. */
+    variables: new SingleValue<string>(store, 'self-backup-variables'),
+    /** The files and folders of stacks that the backups hold. */
+    savedPaths: new SingleValue<readonly string[]>(store, 'self-backup-paths'),
+    /** By the store's name in messages. */
+    backupCopies: new Repository<BackupCopy>(store, 'self-backup-copy/'),
+    kit: new SingleValue<KitRecord>(store, 'recovery-kit'),
+    bootstrap: new SingleValue<BootstrapRecord>(store, 'bootstrap'),
   } as const;
 }
 

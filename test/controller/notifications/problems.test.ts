@@ -315,6 +315,20 @@ describe('backups and requests', () => {
     expect(all.take()).toEqual(['resolved BackedUp shop', 'resolved Drilled shop', 'resolved Replicated']);
   });
 
+  it("reports a store that does not take the controller's own backup", async () => {
+    await deploy();
+    await fleet.stop();
+    const { backupCopies } = fleet.sim.deps.state.controller;
+    const copy = { mark: '', atMs: 0, omitted: [] };
+    const failing = { failures: 1, sinceMs: 0, nextMs: 0, code: 'ARCHIVE_FAILED', message: 'disk full' };
+    backupCopies.put('the main store', { ...copy, failing });
+    await fleet.runOnce();
+    expect(all.take()).toEqual(['firing ControllerBackupFailed']);
+    backupCopies.put('the main store', copy);
+    await fleet.runOnce();
+    expect(all.take()).toEqual(['resolved ControllerBackedUp']);
+  });
+
   it('reports an overdue backup', async () => {
     await deploy(declare('shop', 'backup:\n  schedule: "0 0 1 6 *"'));
     const { stack } = fleet.sim.deps.state;

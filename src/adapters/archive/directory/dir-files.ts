@@ -6,6 +6,7 @@ import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
+import { isNetworkFileSystemType } from '../../files/network-file-system.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import { untilAborted } from '../until-aborted.ts';
@@ -158,17 +159,14 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
   }
 }
 
-/** The magic numbers of NFS, CIFS, SMB2, FUSE, Ceph and 9P, which report a lost server as an I/O error. */
-const NETWORK_FILE_SYSTEMS: ReadonlySet<number> = new Set([
-  0x6969, 0xff534d42, 0xfe534d42, 0x65735546, 0x00c36400, 0x01021997,
-]);
-
-/** A bad sector is damage, and so is something else in the file's place. A lack of access is not. */
+/**
+ * A bad sector is damage, and so is something else in the file's place. A lack of access is not, nor is
+ * the I/O error with which a network file system reports a lost server.
+ */
 async function toReadFault(error: unknown, path: string, digest: string): Promise<Fault> {
   const fault = asArchiveFault(error, `cannot read blob ${digest}`);
   const code = getErrnoCode(error);
   const disk = code === 'EIO' ? await statfs(dirname(path)).catch(() => null) : null;
-  const isDamage =
-    code === 'ELOOP' || code === 'EISDIR' || (disk !== null && !NETWORK_FILE_SYSTEMS.has(disk.type >>> 0));
+  const isDamage = code === 'ELOOP' || code === 'EISDIR' || (disk !== null && !isNetworkFileSystemType(disk.type));
   return isDamage ? new Fault('ARCHIVE_DAMAGED', fault.message, { data: { digest }, cause: error }) : fault;
 }

@@ -15,6 +15,7 @@ import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
+import { checkRecovery } from './recovery-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -53,6 +54,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
+  results.push(...(await checkRecovery(ctx.deps)));
   results.push(...checkReceivers(ctx.deps));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));

@@ -8,7 +8,7 @@ export const command: Command = {
   path: ['doctor'],
   summary: 'check the installation for problems',
   details:
-    'Checks the state directory, Docker engine, Compose, source, clock, vault, trust, archive stores, locks and controller.',
+    'Checks the state directory, Docker engine, Compose, source, clock, vault, trust, archive stores, recovery kit, locks and controller.',
   usage: '',
   example: 'windlass doctor',
   arity: [0, 0],

@@ -3,10 +3,11 @@ import { writeFile } from 'node:fs/promises';
 import type { VaultImportResult } from '../../../app/vault/transfer.ts';
 import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, listFlag, textFlag } from '../../command.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';
 import { readBounded } from '../../read-bounded.ts';
+import { readRecipients } from '../../recipients.ts';
 
 const MAX_EXPORT_BYTES = 64 * 1024 * 1024;
 const MAX_IDENTITY_BYTES = 64 * 1024;
@@ -28,18 +29,11 @@ export const exportVault: Command = {
     out: { type: 'string', value: 'FILE', help: 'the file to create; default: stdout' },
   },
   async run({ io, json, flags, openApp }) {
-    const recipients = listFlag(flags, 'recipient');
+    const recipients = readRecipients(flags);
     if (recipients.length === 0)
       throw new UsageError(
         '--recipient is missing\n  help     pass --recipient age1…; run `windlass vault key` on another controller to print its recipient',
       );
-    for (const recipient of recipients)
-      if (!/^age1[0-9a-z]{20,4000}$/.test(recipient))
-        throw new UsageError(
-          recipient.startsWith('AGE-SECRET-KEY-')
-            ? '--recipient takes a public key (age1…), not a secret key; rotate the key that you just passed'
-            : `--recipient takes an age recipient (age1…), not ${recipient.slice(0, 80)}`,
-        );
     const file = textFlag(flags, 'out');
     const { sealed, secrets: count } = await (await openApp('state')).vault.export({ recipients });
     if (file !== undefined)

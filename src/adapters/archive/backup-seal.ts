@@ -1,0 +1,36 @@
+// Compresses, encrypts and signs the controller's own backups. age does not authenticate the sender, so anyone who knows
+// the recipient could encrypt a backup. Only the signature shows that the controller made it.
+import { promisify } from 'node:util';
+import { gunzip, gzip } from 'node:zlib';
+import { Fault } from '../../core/fault.ts';
+import type { BackupSeal } from '../../ports/installation.ts';
+import { decryptWithAge, deriveAgeRecipient, encryptToBytes } from '../vault/age.ts';
+import type { AgeIdentitySource } from '../vault/identity.ts';
+import { type SigningKey, verifyManifestSignature } from './signing.ts';
+
+/** Anyone who can push decides what a stack's archive holds, so its signature must not pass for one of these. */
+const withContext = (bytes: Uint8Array): Uint8Array =>
+  Buffer.concat([Buffer.from('windlass-controller-backup-v1\0'), bytes]);
+
+export function createBackupSeal(key: () => SigningKey, identity: AgeIdentitySource): BackupSeal {
+  return {
+    sign: (bytes) => key().sign(withContext(bytes)),
+    isAuthentic(bytes, signature) {
+      const trusted = [key().publicKey];
+      try {
+        verifyManifestSignature(withContext(bytes), signature, trusted);
+        return true;
+      } catch (error) {
+        if (error instanceof Fault) return false;
+        throw error;
+      }
+    },
+    seal: async (text) =>
+      encryptToBytes([await deriveAgeRecipient(await identity.readOrCreate())], await promisify(gzip)(text)),
+    async open(sealed) {
+      const plain = await decryptWithAge([await identity.readOrCreate()], Buffer.from(sealed).toString('latin1'));
+      if (plain === null) throw new Fault('ARCHIVE_KEY_WRONG', 'the backup is encrypted to another age key');
+      return (await promisify(gunzip)(plain)).toString('utf8');
+    },
+  };
+}

@@ -1,0 +1,85 @@
+// Copies the rows of a database into JSON, and from there into a new database.
+import { createHash } from 'node:crypto';
+import type { DatabaseDump, DumpedValue } from '../../core/self-backup/contents.ts';
+import { type Database, type OpenInput, openDatabase } from './database.ts';
+import { DOCUMENT_TABLES } from './schema.ts';
+import { createTooNewFault } from './sqlite-fault.ts';
+
+const MAX_RUNS = 10_000;
+/** Each change of a document gives it a higher ID. */
+const MARKED_TABLES = ['applied', 'attempts', 'written', 'holds'];
+
+/** By table, the rest of its query. */
+type Selections = Readonly<Record<string, string>>;
+
+/** Compares with a JSON list of keys, and of prefixes that end in a slash. */
+const IS_UNLISTED = `(CASE instr(key, '/') WHEN 0 THEN key ELSE substr(key, 1, instr(key, '/')) END)
+  NOT IN (SELECT value FROM json_each(?))`;
+
+function dump(database: Database, selections: Selections, parameter: string): DatabaseDump {
+  const toJson = (value: unknown): DumpedValue =>
+    value instanceof Uint8Array ? { base64: Buffer.from(value).toString('base64') } : (value as DumpedValue);
+  const readTable = ([table, rest]: [string, string]) => {
+    const rows = database.prepare(`SELECT * FROM ${table} ${rest}`).all(...(rest.includes('?') ? [parameter] : []));
+    return [table, rows.map((row) => Object.fromEntries(Object.entries(row).map(([name, v]) => [name, toJson(v)])))];
+  };
+  // One transaction makes the tables agree with each other.
+  database.prepare('BEGIN').run();
+  try {
+    const version = Number(database.prepare('PRAGMA user_version').get()?.['user_version']);
+    return { version, tables: Object.fromEntries(Object.entries(selections).map(readTable)) };
+  } finally {
+    database.prepare('COMMIT').run();
+  }
+}
+
+/** Leaves out the leases and the journal, which describe running processes. */
+export const dumpStore = (database: Database, omitted: readonly string[]): DatabaseDump =>
+  dump(
+    database,
+    {
+      ...Object.fromEntries(DOCUMENT_TABLES.map((table) => [table, ''])),
+      events: '',
+      runs: `ORDER BY seq DESC LIMIT ${MAX_RUNS}`,
+      named_values: `WHERE ${IS_UNLISTED}`,
+    },
+    JSON.stringify(omitted),
+  );
+
+export const dumpVault = (database: Database): DatabaseDump => dump(database, { secrets: '', seal: '' }, '');
+
+/** Reads only indexes. A value that is written again gets another row ID. */
+export function markStore(database: Database, ignored: readonly string[]): string {
+  const values = database
+    .prepare(`SELECT group_concat(key || rowid ORDER BY key) AS rows FROM named_values WHERE ${IS_UNLISTED}`)
+    .get(JSON.stringify(ignored));
+  const documents = MARKED_TABLES.map((table) => markTable(database, table));
+  return createHash('sha256')
+    .update(JSON.stringify([values, documents]))
+    .digest('hex');
+}
+
+export const markVault = (database: Database): string => markTable(database, 'secrets');
+
+const markTable = (database: Database, table: string): string =>
+  String(database.prepare(`SELECT count(*) || ' ' || total(id) AS mark FROM ${table}`).get()?.['mark']);
+
+/** Creates the database in the dump's version, so that opening it runs the later migrations. Throws STATE_TOO_NEW. */
+export function loadDump(input: OpenInput, { version, tables }: DatabaseDump): void {
+  if (version > input.schema.length) throw createTooNewFault(`${input.name} in the controller's backup`);
+  const database = openDatabase({ ...input, schema: input.schema.slice(0, version) });
+  const fromJson = (value: DumpedValue) =>
+    typeof value === 'object' && value !== null ? Buffer.from(value.base64, 'base64') : value;
+  try {
+    database.write('disk', () => {
+      for (const [table, rows] of Object.entries(tables)) {
+        const columns = Object.keys(rows[0] ?? {});
+        if (columns.length === 0) continue;
+        const insert = database.prepare(`INSERT INTO ${table} (${columns}) VALUES (${columns.map(() => '?')})`);
+        for (const row of rows) insert.run(...columns.map((name) => fromJson(row[name] ?? null)));
+      }
+    });
+  } finally {
+    database.close();
+  }
+}

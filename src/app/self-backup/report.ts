@@ -1,0 +1,126 @@
+// Describes what a bootstrap found, from the stored holds and records, so that running it again reports the same.
+import { ignoreFault } from '../../core/fault.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { formatStackAddress } from '../../core/state/stack-address.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import type { Dependencies } from '../../operations/dependencies.ts';
+import { isMovedHold, isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import type { LatestArchive } from '../../operations/self-backup/latest-archives.ts';
+import { findInInventory, listInventory } from '../../state/inventory.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import { isDeclared } from '../../state/undeclared-stacks.ts';
+
+export interface StackReport {
+  readonly stack: string;
+  /**
+   * - `kept`: it is still on its node.
+   * - `waits`: its data is only in `archive`.
+   * - `no-archive`: its data is gone.
+   * - `new`: it has no data, and is deployed from git.
+   * - `retired`: it had been moved away or removed from git, and is not brought back.
+   * - `unchecked`: its node could not be checked.
+   */
+  readonly state: 'kept' | 'waits' | 'no-archive' | 'new' | 'retired' | 'unchecked';
+  readonly archive: { readonly id: string; readonly madeAtMs: number; readonly isPartial: boolean } | null;
+  /** The stack's other holds, which stay in effect. */
+  readonly holds: readonly { readonly kind: string; readonly reason: string }[];
+}
+
+export interface FleetReport {
+  /** The backup of the controller that was restored. */
+  readonly backup: { readonly madeAtMs: number };
+  readonly stacks: readonly StackReport[];
+  /** The nodes that could not be checked. */
+  readonly unchecked: readonly { readonly node: string; readonly problem: string }[];
+  /** The words of the command that requests the recovery of all waiting stacks. Null if none waits. */
+  readonly request: readonly string[] | null;
+  readonly warnings: readonly string[];
+}
+
+/** Everything that a bootstrap reports. */
+export interface BootstrapResult extends FleetReport {
+  readonly settingsPath: string;
+  readonly workDir: string;
+  readonly stateDir: string;
+  /** The file with the controller's environment variables, if it has any. */
+  readonly environmentFile: string | null;
+  /** The flags without which a command would not find the restored controller. */
+  readonly flags: readonly string[];
+}
+
+export interface KitCheck {
+  readonly backup: { readonly madeAtMs: number; readonly store: string };
+  readonly files: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+export interface BootstrapInput {
+  readonly path: string;
+  readonly armored: string;
+  /** The text of an age key file. */
+  readonly identity: string | undefined;
+  askPassphrase(): Promise<string>;
+}
+
+export function reportStacks(
+  deps: Dependencies,
+  fleet: LoadedFleet | null,
+  archives: ReadonlyMap<string, LatestArchive>,
+): readonly StackReport[] {
+  const { store, state } = deps;
+  const record = state.controller.bootstrap.get();
+  const deployed = listInventory(deps).flatMap((applied) => (isTemporaryStack(state, applied) ? [] : applied.stack));
+  const names = new Set([...deployed, ...(fleet?.stacks.keys() ?? []), ...store.allHolds().keys()]);
+  const classify = (stack: string): StackReport['state'] => {
+    const holds = store.holds(stack);
+    if (holds.some(isMovedHold)) return 'retired';
+    if (record?.uncheckedNodes?.includes(getNodeName(stack))) return 'unchecked';
+    if (findInInventory(deps, stack)) return 'kept';
+    if (fleet !== null && !isDeclared(fleet, stack) && !record?.requestStacks.includes(stack)) return 'retired';
+    if (!holds.some(isUnrestoredHold)) return 'new';
+    return archives.has(stack) ? 'waits' : 'no-archive';
+  };
+  return [...names].sort().map((stack) => {
+    const latest = archives.get(stack);
+    return {
+      stack,
+      state: classify(stack),
+      archive: latest ? { id: latest.id, madeAtMs: latest.manifest.madeAtMs, isPartial: latest.isPartial } : null,
+      holds: store
+        .holds(stack)
+        .flatMap((hold) => (isUnrestoredHold(hold) ? [] : { kind: hold.kind, reason: hold.reason })),
+    };
+  });
+}
+
+export async function buildRecoverRequest(
+  deps: Dependencies,
+  stacks: readonly StackReport[],
+  archives: ReadonlyMap<string, LatestArchive>,
+  warn: (line: string) => void,
+): Promise<FleetReport['request']> {
+  const waiting = stacks.flatMap(({ stack, state }) => (state === 'waits' ? stack : []));
+  if (waiting.length === 0) return null;
+  const unpullable = waiting.filter((stack) => archives.get(stack)?.manifest.images.some(({ digest }) => !digest));
+  if (unpullable.length > 0)
+    warn(`an image of ${unpullable.join(', ')} came from no registry, so the request has --images current`);
+  const present: string[] = [];
+  for (const [node, onNode] of Map.groupBy(waiting, getNodeName)) {
+    const projects = await deps.nodeConnections?.get(node)?.listProjects().catch(ignoreFault);
+    present.push(...onNode.filter((stack) => projects?.has(getProjectName(stack))));
+  }
+  for (const stack of present)
+    warn(
+      `the node of ${stack} has parts of it, which the recovery replaces; if its data is complete, leave it out of the request and run \`windlass resume ${stack}\``,
+    );
+  // In a request, a bare name may not match several stacks.
+  const isAmbiguous = (id: string): boolean => stacks.some(({ stack }) => stack !== id && getProjectName(stack) === id);
+  return [
+    ...['windlass', 'request', 'recover'],
+    ...['--stacks', waiting.map((stack) => (isAmbiguous(stack) ? formatStackAddress(stack) : stack)).join()],
+    ...['--archive', waiting.map((stack) => archives.get(stack)?.id).join()],
+    ...(unpullable.length > 0 ? ['--images', 'current'] : []),
+    ...(present.length > 0 ? ['--safety', 'none'] : []),
+    ...['--then', 'follow-git', '--reason', 'the host was lost', '--push'],
+  ];
+}

@@ -1,0 +1,108 @@
+// The second half of a bootstrap: starts a new ledger, checks each node, and claims the fleet from the lost controller.
+import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import {
+  abandonRequests,
+  checkNode,
+  groupByNode,
+  guardUncheckedNode,
+} from '../../operations/self-backup/check-nodes.ts';
+import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
+import { findLatestArchives } from '../../operations/self-backup/latest-archives.ts';
+import { SelfBackup } from '../../operations/self-backup/self-backup.ts';
+import { acceptRevision } from '../../operations/source/accept-revision.ts';
+import { checkRevision } from '../../operations/source/check-revision.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { listInventory } from '../../state/inventory.ts';
+import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
+import type { Call } from '../call.ts';
+import { findController } from '../system/controller-link.ts';
+import { buildRecoverRequest, type FleetReport, reportStacks } from './report.ts';
+
+/** Changes no container. Running it again checks only the nodes that could not be checked before. */
+export async function takeOver(
+  ctx: OperationContext,
+  { recipient }: { readonly recipient: string },
+  { signal }: Call,
+): Promise<FleetReport> {
+  const { deps } = ctx;
+  const { bootstrap, selfBackup } = deps.state.controller;
+  let record = bootstrap.get();
+  if (record === null || !canBackUp(deps)) throw new Error('the state directory was not restored');
+  // Backups that are encrypted to another key would displace those that the kit opens.
+  if ((await deps.envelope.recipient()) !== recipient)
+    throw new Fault('VAULT_KEY_WRONG', `the age key on this host is not that of the kit, ${recipient}; move it away`);
+  const warnings: string[] = [];
+  const warn = (line: string): void => void warnings.push(line);
+  if (findController(ctx) === null) await acceptTip(ctx, warn, signal);
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreCodes('GIT_OBJECT_MISSING')))?.fleet ?? null;
+  const archives = await findLatestArchives(deps, warn);
+  const declared = [...(fleet?.stacks.keys() ?? []), ...(fleet?.broken.keys() ?? [])];
+  const inventory = listInventory(deps);
+  const byNode = groupByNode([
+    ...inventory.map(({ stack }) => stack),
+    ...declared.filter((name) => archives.has(name)),
+  ]);
+  if (record.uncheckedNodes === null) {
+    abandonRequests(deps);
+    const created = inventory.flatMap((applied) => (isCreatedByRequest(deps.state, applied) ? applied.stack : []));
+    record = { ...record, uncheckedNodes: [...byNode.keys()], requestStacks: [...record.requestStacks, ...created] };
+    bootstrap.put(record);
+    const message = `the controller was restored from its backup of ${new Date(record.backupAtMs).toISOString()}`;
+    publishEvent(deps, { stack: FLEET, level: 'info', reason: 'Bootstrapped', message, revision: '' });
+  }
+  const { formerStateDir } = record;
+  const results = await Promise.all(
+    (record.uncheckedNodes ?? []).map(async (node) => {
+      const check = { stacks: byNode.get(node) ?? [], archives, formerStateDir };
+      try {
+        await checkNode(ctx, node, check);
+        return [];
+      } catch (error) {
+        if (!(error instanceof Fault)) throw error;
+        guardUncheckedNode(deps, node, check);
+        return [{ node, problem: error.message }];
+      }
+    }),
+  );
+  const unchecked = results.flat();
+  bootstrap.put({ ...record, uncheckedNodes: unchecked.map(({ node }) => node) });
+  const { settingsPath, workDir } = deps.installation.layout;
+  const own = selfBackup.get();
+  if (own && findController(ctx) === null) {
+    selfBackup.put({ ...own, settingsPath, workDir });
+    await claimFleet(deps, own.id, warn, signal);
+  }
+  const stacks = reportStacks(deps, fleet, archives);
+  const request = await buildRecoverRequest(deps, stacks, archives, warn);
+  if (request !== null && !deps.trust?.anchor)
+    warn(
+      'a recovery needs a policy: create one with `windlass trust init` in a clone, and add its anchor to windlass.yaml',
+    );
+  return { backup: { madeAtMs: record.backupAtMs }, stacks, unchecked, request, warnings };
+}
+
+/** The new ledger ignores all statements from before this moment, so no request of the lost controller runs again. */
+async function acceptTip(ctx: OperationContext, warn: (line: string) => void, signal: AbortSignal): Promise<void> {
+  const { source, clock } = ctx.deps;
+  const tip = await source.fetch(signal).catch((error: unknown) => {
+    const { code, message } = asFault(error, 'GIT_UNREACHABLE');
+    const cure = 'run the command again once the repository answers, or name a copy of it with --source';
+    throw new Fault(code, message, { data: { cure }, cause: error });
+  });
+  const refusal = await checkRevision(ctx, tip);
+  if (refusal) return warn(`${refusal.message}; sign the request only after a commit has been accepted`);
+  await acceptRevision(ctx.deps, tip);
+  // A signature's time is in whole seconds, so one from later in this second would count as earlier.
+  await clock.sleep(1_000 - (clock.nowMs() % 1_000), signal);
+}
+
+/** A backup of the new generation stops the old controller, should it come back. */
+async function claimFleet(deps: BackupDependencies, id: string, warn: (line: string) => void, signal: AbortSignal) {
+  await recordVariables(deps, 'add');
+  const backup = new SelfBackup(deps, id, null);
+  for (const { failure } of await Promise.all(backup.stores.map((store) => backup.copyTo(store, signal))))
+    if (failure !== null) warn(failure);
+}

@@ -1,0 +1,39 @@
+// Opens the folder of a controller's own backups in each archive store.
+import { statfs } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { DirStore } from '../adapters/archive/directory/dir-store.ts';
+import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { isNetworkFileSystemType } from '../adapters/files/network-file-system.ts';
+import type { StoreLocation } from '../core/archive/store-config.ts';
+import type { BackupPlace } from '../ports/installation.ts';
+import type { ArchiveOptions } from './options.ts';
+
+export function openBackupPlaces(
+  controller: string,
+  stateDir: string,
+  options: ArchiveOptions,
+  tools: Omit<RemoteStoreDependencies, 'recipients'>,
+): readonly BackupPlace[] {
+  const folder = `controller/${controller}`;
+  const open = (place: StoreLocation): BackupPlace => {
+    if (place.kind === 'dir') {
+      const outer = place.directory ?? join(stateDir, 'archives');
+      const isOffHost = () =>
+        statfs(outer).then(
+          ({ type }) => isNetworkFileSystemType(type),
+          () => false,
+        );
+      return { store: new DirStore({ directory: join(outer, folder) }), isOffHost };
+    }
+    const inner =
+      place.kind === 's3'
+        ? { ...place, prefix: posix.join(place.prefix, folder) }
+        : { ...place, path: posix.join(place.path, folder) };
+    // The backups hold the keys to all nodes, so those who may read the archives get no access to them.
+    return { store: openRemoteStore(inner, { ...tools, recipients: [] }).store, isOffHost: async () => true };
+  };
+  return [
+    open(options.place ?? { kind: 'dir', directory: null }),
+    ...(options.replicas ?? []).map(({ name, place }) => ({ replica: name, ...open(place) })),
+  ];
+}

@@ -1,0 +1,105 @@
+// Gives the controller's own backup access to its settings, keys, databases and stores. Nothing is opened until it is used.
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, isAbsolute, join } from 'node:path';
+import { createBackupSeal } from '../adapters/archive/backup-seal.ts';
+import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { openSigningKey, SIGNING_KEY_FILE, type SigningKey } from '../adapters/archive/signing.ts';
+import { replacePrivateFile } from '../adapters/files/private-file.ts';
+import { markFiles, readFiles } from '../adapters/files/saved-files.ts';
+import { type Database, openDatabase } from '../adapters/sqlite/database.ts';
+import { dumpStore, dumpVault, markStore, markVault } from '../adapters/sqlite/dump.ts';
+import { STORE_SCHEMA } from '../adapters/sqlite/schema.ts';
+import { VAULT_SCHEMA } from '../adapters/vault/embedded.ts';
+import type { AgeIdentitySource } from '../adapters/vault/identity.ts';
+import { encryptKit } from '../adapters/vault/kit-file.ts';
+import { Fault } from '../core/fault.ts';
+import { listNamedPaths } from '../core/self-backup/named-paths.ts';
+import { findDefaultSopsKeyFile, selectVariables } from '../core/self-backup/variables.ts';
+import type { BackupPlace, Installation } from '../ports/installation.ts';
+import { openBackupPlaces } from './backup-places.ts';
+import type { DependencyOptions } from './options.ts';
+import { parseConfigText } from './settings/config-file.ts';
+
+const EMPTY_SETTINGS = 'apiVersion: windlass/v1\nkind: Controller\n';
+
+export interface OpenInstallation extends Installation {
+  close(): Promise<void>;
+}
+
+export function openInstallation(
+  { settingsFile, archives = {} }: DependencyOptions,
+  { stateDir, overlay }: { readonly stateDir: string; readonly overlay: string | null },
+  tools: Omit<RemoteStoreDependencies, 'recipients'> & { readonly identity: AgeIdentitySource },
+): OpenInstallation {
+  let settings: Awaited<ReturnType<Installation['readSettings']>> = settingsFile ?? {
+    text: EMPTY_SETTINGS,
+    config: null,
+  };
+  const hasRelativePaths = listNamedPaths(settings.config).some(({ path }) => !isAbsolute(path));
+  const workDir = hasRelativePaths ? process.cwd() : settingsFile ? dirname(settingsFile.path) : stateDir;
+  const places = new Map<string, readonly BackupPlace[]>();
+  let signingKey: SigningKey | undefined;
+  let store: Database | undefined;
+  let vault: Database | undefined;
+  const getSigningKey = (): SigningKey => (signingKey ??= openSigningKey(stateDir));
+  const getStore = (): Database =>
+    (store ??= openDatabase({ directory: stateDir, name: 'windlass.db', schema: STORE_SCHEMA }));
+  const findVault = (): Database | undefined => {
+    if (existsSync(join(stateDir, 'vault.db')))
+      vault ??= openDatabase({ directory: stateDir, name: 'vault.db', schema: VAULT_SCHEMA });
+    return vault;
+  };
+  const sopsKeyFile = findDefaultSopsKeyFile(process.env, process.platform === 'darwin');
+  return {
+    layout: { settingsPath: settingsFile?.path ?? null, workDir, stateDir, overlay },
+    keyFiles: [
+      ...['age.key', SIGNING_KEY_FILE, 'git/known_hosts'].map((name) => join(stateDir, name)),
+      ...(sopsKeyFile === null ? [] : [sopsKeyFile]),
+    ],
+    seal: createBackupSeal(getSigningKey, tools.identity),
+    async readSettings() {
+      try {
+        const text = settingsFile ? readFileSync(settingsFile.path, 'utf8') : settings.text;
+        if (text !== settings.text) settings = { text, config: await parseConfigText('windlass.yaml', text) };
+      } catch {
+        // Someone may be editing the file, and the controller still runs with the earlier settings.
+      }
+      return settings;
+    },
+    readVariables: (config) => selectVariables(config, process.env),
+    async readKeys() {
+      getSigningKey();
+      const ageKey = await tools.identity.readOrCreate();
+      return { ageKey, signingKey: readFileSync(join(stateDir, SIGNING_KEY_FILE), 'utf8') };
+    },
+    resolveSecret: tools.secret,
+    markState(ignored) {
+      const secrets = findVault();
+      return `${markStore(getStore(), ignored)} ${secrets ? markVault(secrets) : ''}`;
+    },
+    dumpState(omitted) {
+      // A deploy stores its secrets before its record, so this order misses no secret of a deployed stack.
+      const state = dumpStore(getStore(), omitted);
+      const secrets = findVault();
+      return { state, vault: secrets ? dumpVault(secrets) : null };
+    },
+    markFiles,
+    readFiles,
+    exists: async (path) => existsSync(path),
+    openPlaces(controller) {
+      const opened = places.get(controller) ?? openBackupPlaces(controller, stateDir, archives, tools);
+      places.set(controller, opened);
+      return opened;
+    },
+    async writeKit(path, text, lock) {
+      const createFault = (reason: string, cause?: unknown) =>
+        new Fault('FILES_FAILED', `${path} ${reason}`, { cause });
+      replacePrivateFile(path, await encryptKit(text, lock), createFault);
+    },
+    async close() {
+      for (const place of [...places.values()].flat()) await place.store.close().catch(() => {});
+      store?.close();
+      vault?.close();
+    },
+  };
+}

@@ -1,0 +1,146 @@
+// Puts a backup of the controller in place. It replaces no file of the host, and the state database comes last: once
+// that exists, everything else does.
+import { appendFileSync, existsSync, linkSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fsyncDirectory } from '../../adapters/files/fsync-directory.ts';
+import { placeFile, placeFolder } from '../../adapters/files/saved-files.ts';
+import { loadDump } from '../../adapters/sqlite/dump.ts';
+import { STORE_SCHEMA } from '../../adapters/sqlite/schema.ts';
+import { openStore } from '../../adapters/sqlite/store.ts';
+import { VAULT_SCHEMA } from '../../adapters/vault/embedded.ts';
+import { isWithin } from '../../core/paths.ts';
+import type { RecoveryKit, SavedSetup, Variables } from '../../core/self-backup/contents.ts';
+import { compareRanks } from '../../core/self-backup/entry.ts';
+import { type NewLayout, type Relocated, relocateSetup } from '../../core/self-backup/relocate.ts';
+import { ENVIRONMENT_FILE, formatEnvironment, parseEnvironment } from '../../core/self-backup/variables.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { getHostPath } from '../../core/storage/location.ts';
+import { listDefinedUses } from '../../core/storage/stack-uses.ts';
+import { UsageError } from '../../core/usage-error.ts';
+import type { FoundBackup } from '../../operations/self-backup/find-backup.ts';
+import { getStacksDir } from '../../operations/stack-paths.ts';
+import { listInventory, type StoredState } from '../../state/inventory.ts';
+import { State } from '../../state/state.ts';
+import { parseConfigText } from '../settings/config-file.ts';
+
+export interface Placement {
+  readonly kit: RecoveryKit;
+  readonly found: FoundBackup;
+  readonly layout: NewLayout;
+  readonly keepsSettings: boolean;
+  readonly scratchDir: string;
+  readonly nowMs: number;
+}
+
+export const getEnvironmentFile = (settingsPath: string): string => join(dirname(settingsPath), ENVIRONMENT_FILE);
+
+export const readEnvironmentFile = (path: string): Variables =>
+  existsSync(path) ? parseEnvironment(readFileSync(path, 'utf8')) : {};
+
+export function withState<T>(directory: string, use: (stored: StoredState) => T): T {
+  const store = openStore({ directory });
+  try {
+    return use({ store, state: new State(store) });
+  } finally {
+    store.close();
+  }
+}
+
+export const isOlderThanKit = ({ entry }: FoundBackup, kit: RecoveryKit): boolean => compareRanks(entry, kit) < 0;
+
+/** Of the kit and the backup, the newer one counts, and the other adds what that lacks. */
+export async function mergeSetups({ kit, found, layout }: Pick<Placement, 'kit' | 'found' | 'layout'>) {
+  const relocate = async (setup: SavedSetup): Promise<Relocated> =>
+    relocateSetup(setup, await parseConfigText('windlass.yaml', setup.settingsText), layout);
+  const [ofKit, ofBackup] = [await relocate(kit), await relocate(found.backup)];
+  const [older, newer] = isOlderThanKit(found, kit) ? [ofBackup, ofKit] : [ofKit, ofBackup];
+  const files = [...new Map([...older.files, ...newer.files].map((file) => [file.path, file])).values()];
+  return {
+    settingsText: newer.settingsText,
+    files,
+    folders: { ...older.folders, ...newer.folders },
+    omitted: ofBackup.omitted.filter(({ path }) => !files.some((file) => file.path === path)),
+    variables: { ...older.variables, ...newer.variables },
+  } satisfies Relocated;
+}
+
+/** Returns warnings. `beforeWriting` is called once nothing speaks against the bootstrap any more. */
+export async function placeBackup(placement: Placement, beforeWriting: () => void): Promise<readonly string[]> {
+  const { found, layout, scratchDir, kit } = placement;
+  const { settingsPath, stateDir, workDir, overlay } = layout;
+  const setup = await mergeSetups(placement);
+  const existing = existsSync(settingsPath) ? readFileSync(settingsPath, 'utf8') : null;
+  const isKnown = [null, setup.settingsText, found.backup.settingsText].includes(existing);
+  if (!isKnown && !placement.keepsSettings)
+    throw new UsageError(
+      `${settingsPath} exists, and differs from the settings of the lost controller; nothing was changed\n  help     move it away, or pass --keep-settings to use it instead`,
+    );
+  prepareDatabases(placement);
+
+  beforeWriting();
+  const warnings = setup.omitted.map(({ path, problem }) => `${path} was not backed up: it ${problem}`);
+  for (const folder of [workDir, dirname(settingsPath), ...(overlay === null ? [] : [overlay])])
+    await placeFolder(folder, setup.folders);
+  const environmentFile = getEnvironmentFile(settingsPath);
+  for (const file of setup.files)
+    if (!(await placeFile(file, setup.folders)) && file.path !== environmentFile)
+      warnings.push(`${file.path} exists, and was kept although the backup has another`);
+  const createPrivate = (path: string, text: string): Promise<boolean> => {
+    const owner = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+    return placeFile({ path, base64: Buffer.from(text).toString('base64'), mode: 0o600, ...owner }, setup.folders);
+  };
+  const known = readEnvironmentFile(environmentFile);
+  const missing = Object.entries(setup.variables).flatMap(([name, value]) =>
+    Object.hasOwn(known, name) ? [] : [[name, process.env[name] || value]],
+  );
+  const lines = formatEnvironment(Object.fromEntries(missing));
+  if (lines !== '' && !(await createPrivate(environmentFile, lines)))
+    appendFileSync(environmentFile, `\n${lines}`, { flush: true });
+  await createPrivate(settingsPath, setup.settingsText);
+  if (setup.variables['WINDLASS_AGE_KEY'] === undefined && !setup.files.some(({ base64 }) => holdsKey(base64, kit)))
+    await createPrivate(join(stateDir, 'age.key'), `${kit.ageKey}\n`);
+
+  // Only an interrupted bootstrap can have left a vault here, perhaps from an older backup.
+  rmSync(join(stateDir, 'vault.db'), { force: true });
+  for (const name of found.backup.vault ? ['vault.db', 'windlass.db'] : ['windlass.db']) {
+    linkSync(join(scratchDir, name), join(stateDir, name));
+    rmSync(join(scratchDir, name));
+    fsyncDirectory(stateDir);
+  }
+  return warnings;
+}
+
+const holdsKey = (base64: string, { ageKey }: RecoveryKit): boolean => Buffer.from(base64, 'base64').includes(ageKey);
+
+function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: Placement): void {
+  const { backup, entry } = found;
+  if (backup.vault) loadDump({ directory, name: 'vault.db', schema: VAULT_SCHEMA }, backup.vault);
+  loadDump({ directory, name: 'windlass.db', schema: STORE_SCHEMA }, backup.state);
+  withState(directory, (stored) => {
+    assertMountsStay(stored, backup.stateDir, layout.stateDir);
+    const { selfBackup, bootstrap, overlay } = stored.state.controller;
+    // The time keeps two bootstraps of one backup apart, so that the later one stops the earlier.
+    const generation = Math.max(found.generation + 1, kit.generation + 1, Math.floor(nowMs));
+    selfBackup.put({ id: kit.controller, generation, settingsPath: layout.settingsPath, workDir: layout.workDir });
+    const requestStacks = bootstrap.get()?.requestStacks ?? [];
+    bootstrap.put({ backupAtMs: entry.madeAtMs, formerStateDir: backup.stateDir, uncheckedNodes: null, requestStacks });
+    if (layout.overlay !== null) overlay.put({ location: layout.overlay, inode: '' });
+  });
+}
+
+/** The relative mounts of a remote node are below the path of the controller's state directory, on that node. */
+function assertMountsStay(stored: StoredState, former: string, stateDir: string): void {
+  if (former === stateDir) return;
+  const bound = listInventory(stored).find(({ stack, desired }) => {
+    const paths = [
+      ...listDefinedUses(desired).flatMap(({ location }) => getHostPath(location) ?? []),
+      ...desired.services.flatMap(({ mounts }) => mounts.map(({ source }) => source)),
+    ];
+    return getNodeName(stack) !== LOCAL_NODE && paths.some((path) => isWithin(path, getStacksDir(former)));
+  });
+  if (bound)
+    throw new UsageError(
+      `${bound.stack} mounts files below ${former} on its node, so the state directory must keep that path\n  help     pass --state ${former}`,
+    );
+}

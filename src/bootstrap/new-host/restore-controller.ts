@@ -1,0 +1,165 @@
+// Runs `windlass bootstrap`, which has to work before there are any settings or a state directory.
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { RealClock } from '../../adapters/clock/real-clock.ts';
+import { redactor } from '../../adapters/process/redact.ts';
+import { deriveAgeRecipient } from '../../adapters/vault/age.ts';
+import { decryptKit } from '../../adapters/vault/kit-file.ts';
+import type { Call } from '../../app/call.ts';
+import type { BootstrapInput, BootstrapResult, KitCheck } from '../../app/self-backup/report.ts';
+import { type Flags, textFlag } from '../../cli/command.ts';
+import { parseKit, type RecoveryKit } from '../../core/self-backup/contents.ts';
+import { type NewLayout, planLayout } from '../../core/self-backup/relocate.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
+import { assertControllerGone, type FoundBackup, findNewestBackup } from '../../operations/self-backup/find-backup.ts';
+import { isRunningHere } from '../lease-owner.ts';
+import { openApp } from '../open-app.ts';
+import { readConfigFile } from '../settings/config-file.ts';
+import { loadSettings } from '../settings/load.ts';
+import { resolveAddress } from '../settings/source.ts';
+import { withKitStores } from './open-kit-stores.ts';
+import {
+  getEnvironmentFile,
+  isOlderThanKit,
+  mergeSetups,
+  placeBackup,
+  readEnvironmentFile,
+  withState,
+} from './place-backup.ts';
+import { claimStateDir, createNotEmptyError } from './state-claim.ts';
+import { getUnfinishedDir } from './unfinished.ts';
+
+interface OpenedKit {
+  readonly kit: RecoveryKit;
+  readonly layout: NewLayout;
+  readonly ownConfig: Controller | null;
+}
+
+async function openKit(flags: Flags, input: BootstrapInput): Promise<OpenedKit> {
+  const choose = (flag: string, variable = ''): string | undefined => {
+    const path = textFlag(flags, flag) ?? (process.env[variable] || undefined);
+    if (path === '' || path === 'none') throw new UsageError(`--${flag} needs a path`);
+    return path && resolve(path);
+  };
+  const chosen = {
+    settingsPath: choose('config'),
+    stateDir: choose('state', 'WINDLASS_STATE'),
+    overlay: choose('overlay', 'WINDLASS_OVERLAY'),
+  };
+  const kit = parseKit(await decryptKit(input.armored, input.path, input), input.path);
+  redactor.add(kit.ageKey);
+  const layout = planLayout(kit, chosen, process.cwd());
+  const ownConfig = flags['keep-settings'] ? await readConfigFile(layout.settingsPath) : null;
+  const stateDir = chosen.stateDir ?? resolve(layout.workDir, ownConfig?.state ?? layout.stateDir);
+  return { kit, ownConfig, layout: { ...layout, stateDir } };
+}
+
+const listSearchWarnings = (found: FoundBackup, kit: RecoveryKit): readonly string[] => [
+  ...found.problems,
+  ...(isOlderThanKit(found, kit) ? ['the newest backup is older than the kit, so later ones are missing'] : []),
+];
+
+/** Reads the newest backup as a bootstrap would, and changes nothing on this host or in the stores. */
+export async function checkKit(flags: Flags, input: BootstrapInput, { signal }: Call): Promise<KitCheck> {
+  const opened = await openKit(flags, input);
+  const scratchDir = mkdtempSync(join(tmpdir(), 'windlass-'));
+  try {
+    const found = await withKitStores({ ...opened, scratchDir }, (stores) => findNewestBackup(stores, signal));
+    const { files, omitted } = await mergeSetups({ ...opened, found });
+    const unsaved = omitted.map(({ path, problem }) => `${path} is not backed up: it ${problem}`);
+    return {
+      backup: { madeAtMs: found.entry.madeAtMs, store: found.store },
+      files: [opened.layout.settingsPath, ...files.map(({ path }) => path).sort()],
+      warnings: [...listSearchWarnings(found, opened.kit), ...unsaved],
+    };
+  } finally {
+    rmSync(scratchDir, { recursive: true, force: true });
+  }
+}
+
+/** It can be run again after a crash at any point, and after it has finished. */
+export async function restoreController(flags: Flags, input: BootstrapInput, call: Call): Promise<BootstrapResult> {
+  const opened = await openKit(flags, input);
+  const { stateDir, settingsPath } = opened.layout;
+  const isRestored = (): boolean => {
+    if (!existsSync(join(stateDir, 'windlass.db'))) return false;
+    const isOwn = withState(stateDir, ({ state: { controller } }) => {
+      const record = controller.selfBackup.get();
+      return record?.id === opened.kit.controller && !record.replacedAtMs && controller.bootstrap.get() !== null;
+    });
+    if (!isOwn) throw createNotEmptyError(stateDir, ['the state of a controller']);
+    return true;
+  };
+  if (!existsSync(getUnfinishedDir(stateDir)) && isRestored()) return takeOver(flags, opened, [], call);
+
+  const claim = claimStateDir(stateDir, [settingsPath, resolve(input.path)]);
+  let isUsable = !claim.isResumed;
+  try {
+    const warnings: string[] = [];
+    if (!isRestored()) {
+      const clock = new RealClock();
+      const found = await withKitStores({ ...opened, scratchDir: join(claim.scratchDir, 'kit') }, async (stores) => {
+        const newest = await findNewestBackup(stores, call.signal);
+        return flags['force'] ? newest : assertControllerGone(stores, newest, { ...call, clock, isRunningHere });
+      });
+      call.note(`restoring the controller from ${found.store}`);
+      // The overlay may have been added since the kit was written.
+      const layout = { ...opened.layout, overlay: opened.layout.overlay ?? found.backup.overlay };
+      const keepsSettings = opened.ownConfig !== null;
+      const placement = { ...opened, layout, found, keepsSettings, scratchDir: claim.scratchDir, nowMs: clock.nowMs() };
+      const notes = await placeBackup(placement, () => {
+        isUsable = false;
+      });
+      warnings.push(...listSearchWarnings(found, opened.kit), ...notes);
+    }
+    const result = await takeOver(flags, opened, warnings, call);
+    isUsable = true;
+    return result;
+  } finally {
+    claim.release(isUsable);
+  }
+}
+
+/** Opens the restored controller as its service would: in its folder, and with its variables. */
+async function takeOver(
+  flags: Flags,
+  { kit, layout: { settingsPath, workDir, stateDir } }: OpenedKit,
+  warnings: readonly string[],
+  call: Call,
+): Promise<BootstrapResult> {
+  const [source, host] = [textFlag(flags, 'source'), textFlag(flags, 'host')];
+  const overrides = { ...(source && { source: resolveAddress(source) }), ...(host && { host }) };
+  const environmentFile = getEnvironmentFile(settingsPath);
+  const added = Object.entries(readEnvironmentFile(environmentFile)).filter(([name]) => !process.env[name]);
+  const startDir = process.cwd();
+  Object.assign(process.env, Object.fromEntries(added));
+  process.chdir(workDir);
+  try {
+    const ownFlags = { ...overrides, ref: flags['ref'], config: settingsPath };
+    const { app, close } = await openApp({ ...ownFlags, state: stateDir }, 'source', true, call.note, true);
+    try {
+      const report = await app.system.takeOver({ recipient: await deriveAgeRecipient(kit.ageKey) }, call);
+      const needed = {
+        ...(settingsPath !== join(workDir, 'windlass.yaml') && { config: settingsPath }),
+        ...((await loadSettings(ownFlags)).stateDir !== stateDir && { state: stateDir }),
+        ...overrides,
+      };
+      return {
+        ...report,
+        warnings: [...warnings, ...report.warnings],
+        settingsPath,
+        workDir,
+        stateDir,
+        environmentFile: existsSync(environmentFile) ? environmentFile : null,
+        flags: Object.entries(needed).flatMap(([name, value]) => [`--${name}`, value]),
+      };
+    } finally {
+      await close();
+    }
+  } finally {
+    process.chdir(startDir);
+    for (const [name] of added) delete process.env[name];
+  }
+}

@@ -1,0 +1,57 @@
+// Marks a state directory while a bootstrap fills it. No other command opens it meanwhile, not even after a crash,
+// because half a state would deploy stacks without their data.
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { tryLock } from '../../adapters/archive/store-lock.ts';
+import { fsyncDirectory } from '../../adapters/files/fsync-directory.ts';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import { UsageError } from '../../core/usage-error.ts';
+import { getUnfinishedDir } from './unfinished.ts';
+
+/** They hold data, which a bootstrap uses and never changes. */
+const SURVIVORS = ['archives', 'stacks', 'lost+found'];
+
+export interface StateClaim {
+  /** An empty private folder on the state directory's disk. */
+  readonly scratchDir: string;
+  /** Whether an earlier bootstrap was interrupted here. */
+  readonly isResumed: boolean;
+  /** With `isDone`, other commands may open the state directory again. */
+  release(isDone: boolean): void;
+}
+
+export const createNotEmptyError = (stateDir: string, names: readonly string[]): UsageError =>
+  new UsageError(
+    `the state directory ${stateDir} is not empty: it has ${names.slice(0, 5).join(', ')}; nothing was changed\n  help     stop any controller that uses it and move its files away, except archives and stacks; to test the kit, add --dry-run`,
+  );
+
+/** `ownFiles` may be in the directory. Throws UsageError if anything else is, and LOCK_HELD. */
+export function claimStateDir(stateDir: string, ownFiles: readonly string[]): StateClaim {
+  const folder = getUnfinishedDir(stateDir);
+  const isResumed = existsSync(folder);
+  const foreign = (existsSync(stateDir) && !isResumed ? readdirSync(stateDir) : []).filter(
+    (name) => !SURVIVORS.includes(name) && !ownFiles.some((path) => isWithin(path, join(stateDir, name))),
+  );
+  if (foreign.length > 0) throw createNotEmptyError(stateDir, foreign);
+  try {
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    fsyncDirectory(stateDir);
+  } catch (cause) {
+    throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
+  }
+  const lock = tryLock(join(folder, 'lock'));
+  if (lock === null) throw new Fault('LOCK_HELD', `another bootstrap is running on ${stateDir}`);
+  const scratchDir = join(folder, 'scratch');
+  rmSync(scratchDir, { recursive: true, force: true });
+  mkdirSync(scratchDir, { mode: 0o700 });
+  return {
+    scratchDir,
+    isResumed,
+    release(isDone) {
+      rmSync(isDone ? folder : scratchDir, { recursive: true, force: true });
+      fsyncDirectory(stateDir);
+      lock.release();
+    },
+  };
+}

@@ -1,0 +1,41 @@
+// Formats what a bootstrap found, and the commands that come next.
+import type { BootstrapResult, KitCheck, StackReport } from '../../app/self-backup/report.ts';
+import { formatAge } from '../../core/status/format-condition.ts';
+import { formatTable } from './table.ts';
+
+const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+const formatTime = (atMs: number, nowMs: number): string => `${formatAge(Math.max(0, nowMs - atMs))} ago`;
+
+function describeStack({ stack, state, archive, holds }: StackReport, nowMs: number): string {
+  const source = archive && `archive ${archive.id.slice(0, 12)}, made ${formatTime(archive.madeAtMs, nowMs)}`;
+  const details: Record<StackReport['state'], string> = {
+    kept: 'is still on its node',
+    waits: `for its data in the ${archive?.isPartial ? 'partial ' : ''}${source}`,
+    'no-archive': `its data is gone; to deploy it empty, run \`windlass resume ${stack}\``,
+    new: 'has no data, and is deployed from git',
+    retired: 'was moved or removed, and is not brought back',
+    unchecked: 'run this command again once its node can be checked',
+  };
+  return [details[state], ...holds.map(({ kind, reason }) => `${kind}${reason && `: ${reason}`}`)].join('; ');
+}
+
+export function formatBootstrap(result: BootstrapResult, nowMs: number): string {
+  const { stacks, request, environmentFile } = result;
+  const rows = stacks.map((stack) => [stack.stack, stack.state, describeStack(stack, nowMs)]);
+  const variables = environmentFile === null ? [] : [`set -a && . ${quote(environmentFile)}`];
+  const start = [`cd ${quote(result.workDir)}`, ...variables, ['windlass run', ...result.flags.map(quote)].join(' ')];
+  return [
+    `Restored the controller from its backup of ${formatTime(result.backup.madeAtMs, nowMs)}.`,
+    `  settings  ${result.settingsPath}`,
+    `  state     ${result.stateDir}`,
+    ...(rows.length > 0 ? ['', formatTable(['STACK', 'STATE', 'DETAIL'], rows, Number.POSITIVE_INFINITY)] : []),
+    '',
+    'Start the controller as a service, or with:',
+    `  ${start.join(' && ')}`,
+    ...(request ? ['', 'Request the recovery in your clone:', `  ${request.map(quote).join(' ')}`] : []),
+  ].join('\n');
+}
+
+export const formatKitCheck = ({ backup }: KitCheck, nowMs: number): string =>
+  `the kit opens the backup of ${formatTime(backup.madeAtMs, nowMs)} in ${backup.store}; nothing was changed`;

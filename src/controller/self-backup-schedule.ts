@@ -1,0 +1,193 @@
+// Keeps the controller's own backups current in the background, and stops a controller that a bootstrap has replaced.
+import { waitAtMost } from '../core/async/race.ts';
+import { asFault } from '../core/fault.ts';
+import type { BackupStore } from '../operations/self-backup/backup-store.ts';
+import { type BackupDependencies, canBackUp, recordVariables } from '../operations/self-backup/collect-setup.ts';
+import {
+  type CopyResult,
+  createReplacedFault,
+  findOtherSettings,
+  REFRESH_MS,
+  SelfBackup,
+} from '../operations/self-backup/self-backup.ts';
+import type { ControllerScope } from './scope.ts';
+
+/** How often the controller checks whether its state has changed. */
+export const SELF_BACKUP_CHECK_MS = 2_000;
+/** A backup waits until the state rests, but no longer than this. */
+const MAX_DELAY_MS = 30_000;
+/** The stores are listed as often as the source is polled, within these limits. */
+const [MIN_LIST_MS, MAX_LIST_MS] = [5_000, 60_000];
+/** How long an unreachable store may delay the start and the end of the controller. */
+const MAX_WAIT_MS = 15_000;
+
+interface StoreProgress {
+  listedAtMs: number;
+  /** When the store was first found to lack a change, or null. */
+  behindSinceMs: number | null;
+  readonly answeredProbes: Set<string>;
+  work: Promise<void> | null;
+}
+
+export class SelfBackupSchedule {
+  readonly #replaced = new AbortController();
+  /** Aborts with CONTROLLER_REPLACED. */
+  readonly replaced = this.#replaced.signal;
+  readonly #scope: ControllerScope;
+  readonly #listMs: number;
+  readonly #progress = new Map<string, StoreProgress>();
+  readonly #ended = new AbortController();
+  #backup: SelfBackup | null = null;
+  #lastMark = '';
+  /** The sealed variables as this process left them. */
+  #variables: string | null | undefined;
+  #lastProblem: string | null = null;
+
+  constructor(scope: ControllerScope, pollMs: number | null) {
+    this.#scope = scope;
+    this.#listMs = Math.min(MAX_LIST_MS, Math.max(MIN_LIST_MS, pollMs ?? MAX_LIST_MS));
+  }
+
+  /** The first recovery kit turns the backups on. */
+  get isEnabled(): boolean {
+    const { deps } = this.#scope;
+    return canBackUp(deps) && deps.state.controller.selfBackup.get() !== null;
+  }
+
+  /** Throws CONTROLLER_REPLACED. A host that comes back must not deploy, or run requests, before it has looked. */
+  async assertNotReplaced(): Promise<void> {
+    const { deps } = this.#scope;
+    const record = deps.state.controller.selfBackup.get();
+    if (record === null || !canBackUp(deps)) return;
+    if (record.replacedAtMs !== undefined) throw createReplacedFault(record.replacedAtMs);
+    const backup = new SelfBackup(deps, record.id, null);
+    const listings = backup.stores.map((store) => backup.list(store).catch((error) => this.#noteReplacement(error)));
+    await waitAtMost(deps.clock, MAX_WAIT_MS, Promise.all(listings));
+    this.replaced.throwIfAborted();
+  }
+
+  /** Starts the work that is due, without waiting for any store. Never throws. */
+  async runDue(): Promise<void> {
+    try {
+      const deps = this.#findUsable();
+      if (deps === null) return;
+      const { state, settings } = deps;
+      if (this.#variables !== state.controller.variables.get()) {
+        await recordVariables(deps, 'replace');
+        this.#variables = state.controller.variables.get();
+      }
+      const running = { owner: settings.owner, checkMs: this.#listMs };
+      this.#backup ??= new SelfBackup(deps, state.controller.selfBackup.get()?.id ?? '', running);
+      const backup = this.#backup;
+      const mark = await backup.mark();
+      const isResting = mark === this.#lastMark;
+      this.#lastMark = mark;
+      this.#lastProblem = null;
+      for (const store of backup.stores) {
+        const progress = this.#getProgress(store);
+        progress.work ??= this.#update(backup, store, { mark, isResting })
+          .catch((error: unknown) => this.#handleError(error))
+          .finally(() => {
+            progress.work = null;
+          });
+      }
+    } catch (error) {
+      this.#handleError(error);
+    }
+  }
+
+  async #update(backup: SelfBackup, store: BackupStore, { mark, isResting }: { mark: string; isResting: boolean }) {
+    const { state, clock } = this.#scope.deps;
+    const progress = this.#getProgress(store);
+    const copy = state.controller.backupCopies.get(store.name);
+    const nowMs = clock.nowMs();
+    if (copy?.failing && copy.failing.nextMs > nowMs) return;
+    progress.behindSinceMs = copy?.mark === mark ? null : (progress.behindSinceMs ?? nowMs);
+    const hasChanged = progress.behindSinceMs !== null && (isResting || nowMs - progress.behindSinceMs >= MAX_DELAY_MS);
+    let isDue = hasChanged || copy?.failing !== undefined || Math.abs(nowMs - (copy?.atMs ?? 0)) >= REFRESH_MS;
+    if (!isDue && Math.abs(nowMs - progress.listedAtMs) >= this.#listMs) {
+      progress.listedAtMs = nowMs;
+      try {
+        const entries = await backup.list(store);
+        const probes = entries.filter(({ id, blob }) => blob === null && !progress.answeredProbes.has(id));
+        for (const { id } of probes) progress.answeredProbes.add(id);
+        isDue = probes.length > 0 || entries.every(({ blob }) => blob === null);
+      } catch (error) {
+        if (this.#noteReplacement(error) || this.#ended.signal.aborted) return;
+        return this.#report(backup.recordFailure(store, asFault(error, 'ARCHIVE_FAILED')));
+      }
+    }
+    if (!isDue) return;
+    this.#report(await backup.copyTo(store, this.#ended.signal));
+    progress.behindSinceMs = null;
+  }
+
+  /** Stores the last changes, and that no controller runs any more. Never throws. */
+  async finish(isSinglePass: boolean): Promise<void> {
+    const { clock } = this.#scope.deps;
+    const work = async (): Promise<void> => {
+      const deps = this.#findUsable();
+      if (deps === null) return;
+      const { selfBackup, backupCopies } = deps.state.controller;
+      // A pass may have been started by hand, without the timer's variables.
+      if (isSinglePass) await recordVariables(deps, 'add');
+      const backup = new SelfBackup(deps, selfBackup.get()?.id ?? '', null);
+      const mark = await backup.mark();
+      const copyIfDue = async (store: BackupStore): Promise<void> => {
+        await this.#getProgress(store).work;
+        const copy = backupCopies.get(store.name);
+        if (copy?.mark === mark && !copy.failing && Math.abs(clock.nowMs() - copy.atMs) < REFRESH_MS) return;
+        this.#report(await backup.copyTo(store, this.#ended.signal));
+      };
+      await Promise.all(backup.stores.map(copyIfDue));
+    };
+    const finished = work().catch((error: unknown) => this.#handleError(error));
+    await (isSinglePass ? finished : waitAtMost(clock, MAX_WAIT_MS, finished));
+    this.#ended.abort();
+  }
+
+  /** Returns null until the first recovery kit exists. */
+  #findUsable(): BackupDependencies | null {
+    const { deps } = this.#scope;
+    const record = deps.state.controller.selfBackup.get();
+    if (record === null || !canBackUp(deps) || this.replaced.aborted || this.#ended.signal.aborted) return null;
+    const mismatch = findOtherSettings(deps, record);
+    if (mismatch !== null) this.#logOnce(`${mismatch}; write a new kit with \`windlass recovery-kit FILE\``);
+    return mismatch === null ? deps : null;
+  }
+
+  #getProgress({ name }: BackupStore): StoreProgress {
+    const progress = this.#progress.get(name) ?? {
+      listedAtMs: 0,
+      behindSinceMs: null,
+      answeredProbes: new Set(),
+      work: null,
+    };
+    this.#progress.set(name, progress);
+    return progress;
+  }
+
+  #report({ failure, event }: CopyResult): void {
+    const { reporter } = this.#scope;
+    if (event) reporter.logEvent(event);
+    else if (failure !== null) reporter.log(failure, { level: 'error', reason: 'ControllerBackupFailed' });
+  }
+
+  #noteReplacement(error: unknown): boolean {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    if (fault.code === 'CONTROLLER_REPLACED') this.#replaced.abort(fault);
+    return this.replaced.aborted;
+  }
+
+  #handleError(error: unknown): void {
+    if (!this.#noteReplacement(error) && !this.#ended.signal.aborted)
+      this.#logOnce(asFault(error, 'FILES_FAILED').message);
+  }
+
+  #logOnce(problem: string): void {
+    if (problem === this.#lastProblem) return;
+    this.#lastProblem = problem;
+    const fields = { level: 'error', reason: 'ControllerBackupFailed' } as const;
+    this.#scope.reporter.log(`cannot back the controller up: ${problem}`, fields);
+  }
+}

@@ -1,0 +1,89 @@
+// Lists, reads and writes the controller's backups in one store. Whatever its key did not sign does not exist here.
+import { ignoreCodes } from '../../core/fault.ts';
+import { type ControllerBackup, parseBackup } from '../../core/self-backup/contents.ts';
+import {
+  type BackupEntry,
+  compareRanks,
+  encodeEntry,
+  parseEntry,
+  type Rank,
+  selectExpired,
+} from '../../core/self-backup/entry.ts';
+import type { BackupPlace, BackupSeal } from '../../ports/installation.ts';
+import { readArchiveBlob } from '../archive/read-archive.ts';
+
+export const describeStore = (replica: string | undefined): string =>
+  replica === undefined ? 'the main store' : `replica ${replica}`;
+
+export class BackupStore {
+  readonly place: BackupPlace;
+  /** For messages, and the ID of its record in the state. */
+  readonly name: string;
+  readonly #seal: BackupSeal;
+  readonly #controller: string;
+  /** The authentic entries of the last listing. An ID is the digest of its manifest, so they cannot change. */
+  #known = new Map<string, BackupEntry>();
+  /** The entries of the last listing that nobody can use. A damaged one would block the garbage collection. */
+  #unusable: readonly string[] = [];
+
+  constructor(place: BackupPlace, seal: BackupSeal, controller: string) {
+    this.place = place;
+    this.name = describeStore(place.replica);
+    this.#seal = seal;
+    this.#controller = controller;
+  }
+
+  /** Lists the backups and probes, highest rank first. */
+  async list(): Promise<readonly BackupEntry[]> {
+    const known = new Map<string, BackupEntry>();
+    const unusable: string[] = [];
+    for (const listed of await this.place.store.list())
+      if (listed.kind === 'damaged') {
+        if (listed.code === 'ARCHIVE_DAMAGED' || listed.code === 'ARCHIVE_INVALID') unusable.push(listed.id);
+      } else {
+        const entry = this.#known.get(listed.id) ?? (await this.#readEntry(listed.id));
+        if (entry) known.set(entry.id, entry);
+      }
+    [this.#known, this.#unusable] = [known, unusable];
+    return [...known.values()].sort((a, b) => compareRanks(b, a));
+  }
+
+  async #readEntry(id: string): Promise<BackupEntry | null> {
+    const stored = await this.place.store.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING'));
+    if (stored === null || !this.#seal.isAuthentic(stored.bytes, stored.signature)) return null;
+    return parseEntry(this.#controller, stored.bytes);
+  }
+
+  /** The store checks the content against the signed digest. */
+  async read({ blob }: BackupEntry, signal: AbortSignal): Promise<ControllerBackup> {
+    if (blob === null) throw new Error('a probe has no content');
+    const sealed = await readArchiveBlob(this.place.store, blob.digest, blob.sizeBytes, signal);
+    return parseBackup(await this.#seal.open(sealed));
+  }
+
+  /** Without `sealed`, it stores a probe. */
+  async put(rank: Rank, sealed: Uint8Array | null, signal: AbortSignal): Promise<BackupEntry> {
+    const { store } = this.place;
+    const blob = sealed && (await store.putBlob(yieldOnce(sealed), signal));
+    try {
+      const bytes = encodeEntry(this.#controller, { ...rank, blob });
+      const entry = { ...rank, blob, id: await store.putManifest(bytes, this.#seal.sign(bytes)) };
+      this.#known.set(entry.id, entry);
+      return entry;
+    } finally {
+      if (blob) await store.release([blob.digest]).catch(() => {});
+    }
+  }
+
+  /** Call it after `list` and `put`. */
+  async prune(): Promise<void> {
+    const expired = selectExpired([...this.#known.values()].sort((a, b) => compareRanks(b, a)));
+    if (expired.length === 0) return;
+    for (const id of [...expired.map(({ id }) => id), ...this.#unusable]) await this.place.store.remove(id);
+    await this.place.store.collect();
+  }
+}
+
+async function* yieldOnce(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}

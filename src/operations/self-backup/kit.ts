@@ -1,0 +1,47 @@
+// Collects the content of a recovery kit, and finds what has changed since the last one.
+import { createHmac } from 'node:crypto';
+import { CONTENTS_VERSION, KIT_FORMAT, type RecoveryKit } from '../../core/self-backup/contents.ts';
+import { isRenewed, listNamedFiles, listNamedPaths, listStoreReferences } from '../../core/self-backup/named-paths.ts';
+import type { KitRecord, SelfBackupRecord } from '../../state/records/self-backup.ts';
+import { type BackupDependencies, describeSetup, listCredentialRoots, readRecordedVariables } from './collect-setup.ts';
+
+interface CollectedKit {
+  readonly kit: RecoveryKit;
+  readonly digests: KitRecord['digests'];
+}
+
+export async function collectKit(deps: BackupDependencies, record: SelfBackupRecord): Promise<CollectedKit> {
+  const { installation, clock } = deps;
+  const keys = await installation.readKeys();
+  const { text, config } = await installation.readSettings();
+  const variables = { ...(await readRecordedVariables(deps)), ...installation.readVariables(config) };
+  const saved = await installation.readFiles(listCredentialRoots(deps, config, variables));
+  const secrets: Record<string, string> = {};
+  for (const reference of listStoreReferences(config)) secrets[reference] = await installation.resolveSecret(reference);
+  const kit: RecoveryKit = {
+    format: KIT_FORMAT,
+    version: CONTENTS_VERSION,
+    controller: record.id,
+    generation: record.generation,
+    madeAtMs: Math.floor(clock.nowMs()),
+    ...describeSetup(deps, text, variables, saved),
+    ...keys,
+    secrets,
+  };
+  const renewed = listNamedFiles(listNamedPaths(config).filter(isRenewed), kit.workDir);
+  const parts = {
+    'windlass.yaml': JSON.stringify(config),
+    'the state directory': kit.stateDir,
+    'the age key': kit.ageKey,
+    ...Object.fromEntries(kit.files.flatMap(({ path, base64 }) => (renewed.includes(path) ? [] : [[path, base64]]))),
+    ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [`$${name}`, value])),
+    ...secrets,
+  };
+  // The key keeps a reader of the state from testing guesses of a password.
+  const digest = (value: string): string => createHmac('sha256', kit.ageKey).update(value).digest('hex');
+  return { kit, digests: Object.fromEntries(Object.entries(parts).map(([name, value]) => [name, digest(value)])) };
+}
+
+/** A variable or file that the kit lacks is in the backups. If a store needs it, the settings have changed too. */
+export const listChangedParts = (kit: KitRecord, now: KitRecord['digests']): readonly string[] =>
+  Object.keys(now).filter((name) => Object.hasOwn(kit.digests, name) && kit.digests[name] !== now[name]);

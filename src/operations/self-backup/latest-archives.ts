@@ -1,0 +1,80 @@
+// Finds the newest trusted archive of each stack, in whichever store has it.
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { asFault, ignoreCodes } from '../../core/fault.ts';
+import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { forgetStore, toCopyId } from '../../state/store-memory.ts';
+import { readArchive } from '../archive/read-archive.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { describeStore } from './backup-store.ts';
+
+export interface LatestArchive {
+  readonly id: string;
+  readonly manifest: Manifest;
+  readonly isPartial: boolean;
+}
+
+type ListedBackup = Extract<ArchiveStoreEntry, { kind: 'archive' }> & {
+  readonly store: ArchiveStore;
+  readonly replica: string | undefined;
+};
+
+/** An archive that a store could not show is a warning, because an older one takes its place. */
+export async function findLatestArchives(
+  deps: Dependencies,
+  warn: (line: string) => void,
+): Promise<ReadonlyMap<string, LatestArchive>> {
+  const { archives, state } = deps;
+  const latest = new Map<string, LatestArchive>();
+  if (!archives) return latest;
+  const stores = [
+    { replica: undefined, store: archives.own ?? archives.store, isFolder: archives.encryption === undefined },
+    ...(archives.replicas ?? []).map(({ name, store, encryption }) => ({
+      replica: name,
+      store,
+      isFolder: encryption === undefined,
+    })),
+  ];
+  const backups: ListedBackup[] = [];
+  let mainIds: readonly string[] = [];
+  for (const { replica, store, isFolder } of stores)
+    try {
+      const listed = await (isFolder ? listFolder(deps, store, replica, warn) : store.list());
+      const ids = listed.map(({ id }) => id);
+      // With this, the status document tells clones that the archives exist.
+      if (replica === undefined) mainIds = ids;
+      else
+        state.archive.replicaOnlyIds.put(
+          replica,
+          ids.filter((id) => !mainIds.includes(id)),
+        );
+      for (const entry of listed)
+        if (entry.kind === 'damaged') warn(`${describeStore(replica)}: cannot read archive ${entry.id.slice(0, 12)}`);
+        else if (entry.kind === 'archive' && entry.purpose === 'backup') backups.push({ ...entry, store, replica });
+    } catch (error) {
+      const { message } = asFault(error, 'ARCHIVE_FAILED');
+      warn(`cannot list ${describeStore(replica)}, which may have newer archives: ${message}`);
+    }
+  for (const { id, stack, partial, store, replica } of backups.sort((a, b) => b.madeAtMs - a.madeAtMs)) {
+    if (latest.has(stack)) continue;
+    const { damagedAtMs, copyDamagedAtMs } = state.archive;
+    if ((replica === undefined ? damagedAtMs.get(id) : copyDamagedAtMs.get(toCopyId(replica, id))) !== null) continue;
+    const read = await readArchive({ ...archives, store }, id).catch(ignoreCodes('ARCHIVE_UNTRUSTED'));
+    if (read) latest.set(stack, { id, manifest: read.manifest, isPartial: partial === true });
+  }
+  return latest;
+}
+
+/** A folder that the lost host had on its own disks starts afresh, or no restore could read past it. */
+async function listFolder(
+  { state, archives, settings }: Dependencies,
+  store: ArchiveStore,
+  replica: string | undefined,
+  warn: (line: string) => void,
+): Promise<readonly ArchiveStoreEntry[]> {
+  const listed = await store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'));
+  if (listed !== null) return listed;
+  forgetStore(state, replica);
+  if (replica !== undefined || archives?.directory !== `${settings.stateDir}/archives`)
+    warn(`${describeStore(replica)} starts afresh; if its disk is only not mounted, mount it and run bootstrap again`);
+  return store.list();
+}

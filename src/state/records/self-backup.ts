@@ -1,0 +1,39 @@
+// The stored facts about the controller's own backup, its recovery kit, and the bootstrap that restored it.
+import type { Layout, OmittedFile } from '../../core/self-backup/contents.ts';
+import type { FailingReplica } from './backup.ts';
+
+/** The first recovery kit creates it. A new state directory therefore never writes into the folder of a lost one. */
+export interface SelfBackupRecord extends Pick<Layout, 'settingsPath' | 'workDir'> {
+  readonly id: string;
+  readonly generation: number;
+  /** When a bootstrap on another host took this controller's place. */
+  readonly replacedAtMs?: number;
+}
+
+/** The last backup in one store. */
+export interface BackupCopy {
+  /** Describes the state and the files that it holds. Empty if the store has no backup yet. */
+  readonly mark: string;
+  readonly atMs: number;
+  readonly omitted: readonly OmittedFile[];
+  readonly failing?: FailingReplica;
+  /** Why older backups could not be removed. */
+  readonly pruneFailure?: string;
+}
+
+export interface KitRecord {
+  readonly path: string;
+  readonly madeAtMs: number;
+  /** A keyed digest of each part of the kit, by its name in messages. */
+  readonly digests: Readonly<Record<string, string>>;
+}
+
+export interface BootstrapRecord {
+  readonly backupAtMs: number;
+  /** The state directory on the lost host. */
+  readonly formerStateDir: string;
+  /** The nodes that have not been compared with the records yet. Null before the first attempt. */
+  readonly uncheckedNodes: readonly string[] | null;
+  /** The stacks that only a request had created, which git cannot bring back. */
+  readonly requestStacks: readonly string[];
+}

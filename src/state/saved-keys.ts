@@ -1,0 +1,25 @@
+// Says which stored values the controller's own backup leaves out, and which ones are no reason for a new backup.
+import type { State } from './state.ts';
+
+const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: string })[]): readonly string[] =>
+  values.map((value) => ('key' in value ? value.key : value.prefix));
+
+/** They describe this host's processes and deliveries, or belong with the ledger. */
+export const listUnsavedKeys = ({ controller, source, notify }: State): readonly string[] =>
+  toKeys([
+    controller.heartbeat,
+    controller.pendingTriggers,
+    controller.acknowledgedTriggers,
+    controller.backupCopies,
+    // A session that was ended after the backup must not come back.
+    controller.sessions,
+    source.statusPublication,
+    source.statementIndexes,
+    ...Object.values(notify),
+  ]);
+
+/** The further ones change without any change to the fleet. */
+export const listUnmarkedKeys = (state: State): readonly string[] => [
+  ...listUnsavedKeys(state),
+  ...toKeys([state.stack.resolveMetadata, state.stack.imageChecks, state.archive.replicaFailures]),
+];
