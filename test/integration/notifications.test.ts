@@ -1,10 +1,15 @@
 // Notifications to a real ntfy server and a real SMTP sink: from a controller, and from the senders alone.
+import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
+import type { Notification } from '../../src/core/notify/notification.ts';
 import { createCertificate, FAILURE, send, writeTemporary } from '../adapters/notify/fixture.ts';
-import { Fleet, until } from '../e2e/fleet.ts';
+import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Ntfy, startNtfy, startSmtpSink } from '../notification-servers.ts';
 
 const MAIL = { kind: 'email', from: 'Windlass <windlass@example.org>', to: ['ops@example.org'] } as const;
@@ -87,6 +92,61 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   const written = [...first.lines, ...controller.lines, ...stored].join('\n');
   expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
 }, 300_000);
+
+it('reports a crash loop and a failing health check of suspended stacks with their cause, and sends a heartbeat', async () => {
+  const [CRASHING, SICK] = ['wlt-notify-crashing', 'wlt-notify-sick'];
+  const alerts: Notification[] = [];
+  let pings = 0;
+  const server = createServer(async (request, response) => {
+    if (request.method === 'GET') pings++;
+    else alerts.push((await json(request)) as Notification);
+    response.end();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const fleet = new Fleet();
+  onTestFinished(() => fleet.dispose().finally(() => server.close().closeAllConnections()));
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const settings = { notify: [{ url, levels: ['error'] }], heartbeat: { urlFile: writeTemporary(url) } };
+  writeFileSync(
+    join(fleet.dir, 'windlass.yaml'),
+    JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', ...settings }),
+  );
+  const declare = (app: object) =>
+    JSON.stringify({
+      services: { app: { image: 'windlass-test/busybox:1', network_mode: 'none', stop_signal: 'SIGKILL', ...app } },
+    });
+  const crash = 'until [ -e /armed ]; do sleep 0.2; done; sleep 1; exit 3';
+  const healthcheck = { test: ['CMD-SHELL', '! cat /armed'], interval: '1s', timeout: '2m', retries: 1 };
+  const id = fleet.push(
+    {
+      [`stacks/${CRASHING}/compose.yaml`]: declare({ command: ['sh', '-c', crash], restart: 'always' }),
+      [`stacks/${SICK}/compose.yaml`]: declare({ command: ['sleep', '9999'], healthcheck }),
+    },
+    'Add both',
+  );
+  fleet.push({ 'README.md': 'text' });
+  fleet.start('--poll', '1s');
+  for (const stack of [CRASHING, SICK]) {
+    expect((await fleet.query('wait', stack, '--timeout', '4m')).code).toBe(0);
+    expect((await fleet.query('suspend', stack)).code).toBe(0);
+    docker('exec', `${stack}-app-1`, 'sh', '-c', 'echo db refused >/tmp/armed; mv /tmp/armed /armed');
+  }
+  await until(
+    () => alerts.length >= 2 && pings > 0,
+    (isDone) => isDone,
+    240_000,
+  );
+  const common = { status: 'firing', topic: 'health', commit: { id, subject: 'Add both' } };
+  expect(alerts.toSorted((a, b) => a.title.localeCompare(b.title))).toMatchObject([
+    { ...common, stack: CRASHING, message: expect.stringContaining('exit code 3') },
+    { ...common, stack: SICK },
+  ]);
+  await until(
+    () => fleet.query('get', SICK),
+    ({ out }) => out.includes('| db refused'),
+    240_000,
+  );
+}, 600_000);
 
 describe('ntfy', () => {
   it('shows non-ASCII text intact, and takes no header from a title', async () => {

@@ -45,6 +45,8 @@ export const OUTAGE_DELAY_MS = 10_000;
 
 /** A new version that fails sooner than this has never worked. */
 const PROVEN_MS = 30_000;
+/** A node's clock may be behind the controller's. */
+const CLOCK_SKEW_MS = 10_000;
 const EXIT_SIGKILL = 137;
 
 export interface HealthFacts {
@@ -150,5 +152,7 @@ function isCausedByDeploy({ service, container }: ServiceProblem, { unproven }: 
   if (sinceMs === undefined) return false;
   if (!container?.detail || container.state === 'created') return true;
   const wasKilled = container.exitCode === EXIT_SIGKILL && !container.detail.oomKilled;
-  return Date.parse(container.detail.startedAt) >= sinceMs || wasKilled || isStoppedDeliberately(container);
+  return (
+    Date.parse(container.detail.startedAt) >= sinceMs - CLOCK_SKEW_MS || wasKilled || isStoppedDeliberately(container)
+  );
 }
