@@ -66,5 +66,5 @@ export function publishFields(change: Change, sources: FieldSources): Change {
     };
   };
   const fields = [...new Set(change.fields.map(publish))];
-  return { ...change, name: change.name.replaceAll(UNCOMPARED, ''), fields };
+  return { ...change, fields };
 }

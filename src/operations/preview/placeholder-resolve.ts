@@ -18,6 +18,7 @@ import type { Resolved } from '../resolve/resolved.ts';
 import { Resolver } from '../resolve/resolver.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { PlaceholderPorts, type PlaceholderScope } from './placeholder-ports.ts';
+import { findPlainEnvFiles, spellOutEnvFiles } from './spell-out-env-files.ts';
 
 /** Compose inherits these from the controller. The substitutes have the same length, which keeps the columns of errors. */
 const INHERITED = { HOME: 'H0ME', PATH: 'P4TH' };
@@ -45,6 +46,7 @@ export class PlaceholderResolve {
   readonly #placeholders: Placeholders;
   #stack: LoadedStack;
   #snapshot: FleetSnapshot;
+  #plainEnvFiles: ReadonlyMap<string, string> = new Map();
   readonly #archived = new Map<string, Uint8Array>();
 
   constructor(
@@ -67,6 +69,7 @@ export class PlaceholderResolve {
     const { hostFiles, providers } = this.ports;
     const deps = { ...this.#restricted, hostFiles, providers, source: this.#openSource() };
     const inputs = await this.#stage(deps, signal);
+    this.#plainEnvFiles = findPlainEnvFiles(inputs, this.#placeholders);
     const closed = await new Resolver(deps).resolve(this.#stack, this.#snapshot, signal, { closed: true });
     // Closed secrets all count as not generated yet, which would look like a lost vault.
     const resolved = { ...closed, unminted: [] };
@@ -74,7 +77,7 @@ export class PlaceholderResolve {
     return { stack, snapshot, resolved, desired: resolved.desired, modelText, ...this.#findConversions(inputs) };
   }
 
-  /** Renames the uses of the controller's own variables, so that they get placeholders too. */
+  /** Serves git's files with plain `env_file` paths, and with placeholders for the controller's own variables. */
   #openSource(): Source {
     const { source } = this.#restricted;
     const stack = this.#stack;
@@ -88,7 +91,7 @@ export class PlaceholderResolve {
         this.#stack = { ...this.#stack, vars };
         return start + INHERITED[name];
       });
-      return Buffer.from(renamed, 'latin1');
+      return spellOutEnvFiles(Buffer.from(renamed, 'latin1'), this.#plainEnvFiles);
     };
     return Object.assign(Object.create(source) as Source, { blob });
   }

@@ -6,6 +6,7 @@ import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { isDeclared, listChangedStacks, listDeclared, listOwnedPaths } from '../../core/preview/changed-stacks.ts';
 import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed.ts';
 import { Placeholders } from '../../core/preview/placeholders.ts';
+import { UNCOMPARED } from '../../core/preview/rebase-desired.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
@@ -72,7 +73,7 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
       ...removed.map((name) => reportRemoval(name, inventory.get(name))),
     ],
   };
-  return mapTexts(report, (text) => placeholders.explain(text));
+  return mapTexts(report, (text) => placeholders.explain(text).replaceAll(UNCOMPARED, ''));
 }
 
 interface Selection {

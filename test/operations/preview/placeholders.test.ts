@@ -169,6 +169,14 @@ it('keeps the services and the name that host files choose', async () => {
   expect(report?.notes).toEqual(expect.arrayContaining([expect.stringContaining('compose.override.yaml')]));
 });
 
+it('follows a variable to an env file only if git has its value', async () => {
+  const files = { ...project({ env_file: '${STAGE:-a}.env' }), 'a.env': 'A=1\n' };
+  const known = await deployShop(files, { '.env': 'OTHER=a\n' });
+  expect(summarize((await known.preview({ 'a.env': 'A=2\n' }))?.diff?.changes)).toEqual(['recreate web']);
+  const chosen = await deployShop(files, { '.env': 'STAGE=a\n' });
+  expect((await chosen.preview({ 'a.env': 'A=2\n' }))?.outcome).toBe('not-previewed');
+});
+
 it('plans a held stack, and its revert, against what runs', async () => {
   const { sim, preview, merge } = await deployShop(FILES, OVERLAY);
   sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });

@@ -41,7 +41,7 @@ export async function redirectEnvFile(
 }
 
 /** Returns the ranges in reverse order, so that replacing one does not move the others. */
-function findEnvFileRanges(text: string, written: unknown): readonly [number, number][] {
+export function findEnvFileRanges(text: string, written: unknown): readonly [number, number][] {
   const ranges = new Map<number, number>();
   for (const document of parseAllDocuments(text)) {
     const values = new Set<Node>();
