@@ -226,9 +226,12 @@ describe('a lost host', { timeout: TIMEOUT_MS }, () => {
       await shell.succeed('windlass approve back --push --yes', people.fleet);
     }
     await shell.follow([...readGuide('Start the controller'), ...readGuide('Check the result')], settingsDir);
-    const stacks: { revision: string; holds: unknown[] }[] = JSON.parse(await windlass('get -o json 2>/dev/null'));
-    const tip = people.sh('git', '-C', firstHost.bare, 'rev-parse', 'main');
-    expect(stacks).toMatchObject(Array(5).fill({ revision: tip, holds: [] }));
+    const statuses: { name: string; conditions: object[] }[] = JSON.parse(await windlass('get -o json 2>/dev/null'));
+    const revision = people.sh('git', '-C', firstHost.bare, 'rev-parse', 'main');
+    for (const stack of [BLOG, GITEA, DATABASE, MAILER, WIKI])
+      expect(statuses.find(({ name }) => name === stack)?.conditions).toContainEqual(
+        expect.objectContaining({ type: 'Ready', reason: 'Succeeded', revision }),
+      );
     expect(await shell.succeed('windlass requests --published', people.fleet)).toMatch(/back .*succeeded/);
 
     expect(await callApi(USER, 'GET', '/user')).toMatchObject({ status: 200, body: { login: USER.name } });

@@ -92,7 +92,8 @@ it('restarts no container and runs no hook', { timeout: 600_000 }, async () => {
     readdirSync(join(home, 'offsite/controller', id, 'manifests')).filter((name) => name.endsWith('.json'));
   for (const key of ['first', 'second']) {
     const known = listBackups();
-    await shell.succeed(`echo value | windlass vault set ${key} --scope fleet`, settingsDir);
+    // Without the settings, this command leaves the backup to the controller.
+    await shell.succeed(`echo value | windlass vault set ${key} --scope fleet --state ${fleet.state}`, home);
     await until(listBackups, (names) => names.some((name) => !known.includes(name)), 180_000);
   }
   const beside = await shell.run(`windlass bootstrap ~/kit.age --state ${home}/second`, home);

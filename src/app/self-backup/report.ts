@@ -1,9 +1,11 @@
 // Describes what a bootstrap found, from the stored holds and records, so that running it again reports the same.
 import { ignoreFault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
+import { readPins } from '../../operations/overlay/pins.ts';
 import { isMovedHold, isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import type { LatestArchive } from '../../operations/self-backup/latest-archives.ts';
 import { findInInventory, listInventory } from '../../state/inventory.ts';
@@ -22,6 +24,8 @@ export interface StackReport {
    */
   readonly state: 'kept' | 'waits' | 'no-archive' | 'new' | 'retired' | 'unchecked';
   readonly archive: { readonly id: string; readonly madeAtMs: number; readonly isPartial: boolean } | null;
+  /** For a `new` stack, the paths that it mounts from the overlay and that are not back yet. */
+  readonly missingPaths: readonly string[];
   /** The stack's other holds, which stay in effect. */
   readonly holds: readonly { readonly kind: string; readonly reason: string }[];
 }
@@ -62,11 +66,11 @@ export interface BootstrapInput {
   askPassphrase(): Promise<string>;
 }
 
-export function reportStacks(
+export async function reportStacks(
   deps: Dependencies,
   fleet: LoadedFleet | null,
   archives: ReadonlyMap<string, LatestArchive>,
-): readonly StackReport[] {
+): Promise<readonly StackReport[]> {
   const { store, state } = deps;
   const record = state.controller.bootstrap.get();
   const deployed = listInventory(deps).flatMap((applied) => (isTemporaryStack(state, applied) ? [] : applied.stack));
@@ -80,17 +84,23 @@ export function reportStacks(
     if (!holds.some(isUnrestoredHold)) return 'new';
     return archives.has(stack) ? 'waits' : 'no-archive';
   };
-  return [...names].sort().map((stack) => {
+  const report = async (stack: string): Promise<StackReport> => {
     const latest = archives.get(stack);
+    const missingPaths: string[] = [];
+    for (const { location } of classify(stack) === 'new' ? readPins(state, stack).values() : [])
+      if (getNodeName(stack) === LOCAL_NODE && !(await deps.installation?.exists(location)))
+        missingPaths.push(location);
     return {
       stack,
       state: classify(stack),
+      missingPaths,
       archive: latest ? { id: latest.id, madeAtMs: latest.manifest.madeAtMs, isPartial: latest.isPartial } : null,
       holds: store
         .holds(stack)
         .flatMap((hold) => (isUnrestoredHold(hold) ? [] : { kind: hold.kind, reason: hold.reason })),
     };
-  });
+  };
+  return Promise.all([...names].sort().map(report));
 }
 
 export async function buildRecoverRequest(

@@ -75,7 +75,7 @@ export async function takeOver(
     selfBackup.put({ ...own, settingsPath, workDir });
     await claimFleet(deps, own.id, warn, signal);
   }
-  const stacks = reportStacks(deps, fleet, archives);
+  const stacks = await reportStacks(deps, fleet, archives);
   const request = await buildRecoverRequest(deps, stacks, archives, warn);
   if (request !== null && !deps.trust?.anchor)
     warn(

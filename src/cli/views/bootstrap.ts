@@ -7,13 +7,13 @@ const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : 
 
 const formatTime = (atMs: number, nowMs: number): string => `${formatAge(Math.max(0, nowMs - atMs))} ago`;
 
-function describeStack({ stack, state, archive, holds }: StackReport, nowMs: number): string {
+function describeStack({ stack, state, archive, missingPaths, holds }: StackReport, nowMs: number): string {
   const source = archive && `archive ${archive.id.slice(0, 12)}, made ${formatTime(archive.madeAtMs, nowMs)}`;
   const details: Record<StackReport['state'], string> = {
     kept: 'is still on its node',
     waits: `for its data in the ${archive?.isPartial ? 'partial ' : ''}${source}`,
     'no-archive': `its data is gone; to deploy it empty, run \`windlass resume ${stack}\``,
-    new: 'has no data, and is deployed from git',
+    new: `has no data, and is deployed from git${missingPaths.length > 0 ? ` once ${missingPaths.join(', ')} is back` : ''}`,
     retired: 'was moved or removed, and is not brought back',
     unchecked: 'run this command again once its node can be checked',
   };

@@ -86,6 +86,13 @@ it('holds the stacks with data on a new engine, and requests those with an archi
   expect(listHolds('held')).toEqual([]);
 });
 
+it('names the folder of another stack that a stack without data waits for', async () => {
+  await deployFleet();
+  sim.deps.state.stack.overlayPins.put('stateless', [['media', { location: '/srv/fleet/media', inode: '7' }]]);
+  await check('new');
+  expect((await report()).find(({ stack }) => stack === 'stateless')?.missingPaths).toEqual(['/srv/fleet/media']);
+});
+
 it('refuses the new engine until every hold is stored, and comes to the same result after a crash', async () => {
   await deployFleet();
   const { store, state } = sim.deps;
