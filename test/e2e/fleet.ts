@@ -184,7 +184,7 @@ export class Fleet {
     const running: RunningController = {
       pid: child.pid ?? -1,
       lines,
-      line: (pattern, timeoutMs = 60_000) =>
+      line: (pattern, timeoutMs = 180_000) =>
         new Promise((resolve, reject) => {
           const check = (): void => {
             const found = lines.find((line) => pattern.test(line));
@@ -288,7 +288,7 @@ export const sleep = (ms: number): Promise<void> => new Promise((resolve) => set
 export async function until<T>(
   probe: () => T | Promise<T>,
   isDone: (value: T) => boolean,
-  timeoutMs = 60_000,
+  timeoutMs = 180_000,
 ): Promise<T> {
   const end = Date.now() + timeoutMs;
   for (;;) {

@@ -113,12 +113,12 @@ secrets: { key: { file: "./data/key[1]" } }
   writeHostFiles('new');
   fleet.push(fleetFile('new'));
   await runCli('apply', '--yes');
-}, 180_000);
+});
 
 afterAll(async () => {
   for (const deps of opened) await deps.close();
   await fleet.dispose();
-}, 60_000);
+});
 
 it('contains the data but no plaintext from host files', () => expectSealed(archive));
 

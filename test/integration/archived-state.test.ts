@@ -66,7 +66,7 @@ it('pulls the archived image by digest after its tag has moved', async () => {
   // Only the archived image passes the health check.
   expect(JSON.parse(await run('backups', 'drill', stack, '-o', 'json'))).toMatchObject({ outcome: 'verified' });
   expect(docker('inspect', '-f', '{{.Id}}', image)).toBe(newer);
-}, 180_000);
+});
 
 it('keeps the last backup of a volume or folder that a new service has initialised again', async () => {
   const mounts = { [`${PREFIX}-volume`]: 'data', [`${PREFIX}-folder`]: './data' };
@@ -99,4 +99,4 @@ it('keeps the last backup of a volume or folder that a new service has initialis
   const listed: { id: string; stack: string }[] = JSON.parse(await run('backups', 'list', '-o', 'json'));
   const kept = listed.filter(({ stack }) => stacks.includes(stack)).map(({ id }) => id);
   expect(kept.sort()).toEqual([...real, ...newest].sort());
-}, 180_000);
+});

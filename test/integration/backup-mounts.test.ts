@@ -134,14 +134,14 @@ hooks:
   ({ archive } = await backup(ctx, STACK, { signal }));
   shell(STACK, 'rm /m/*/rows-1001');
   writeMounts(STACK, 2002);
-}, 180_000);
+});
 
 afterAll(async () => {
   for (const deps of opened) await deps.close();
   await fleet.dispose();
   await bare.dispose();
   docker('volume', 'rm', '--force', EXTERNAL);
-}, 60_000);
+});
 
 it('lists each mount as captured', async () => {
   const { mounts = [] } = (await readArchive(ctx.deps.archives!, archive)).manifest;
@@ -184,7 +184,7 @@ describe('a restore in place', () => {
   beforeAll(async () => {
     await restoreAs(STACK);
     restored = readMounts(STACK);
-  }, 120_000);
+  });
 
   it.each(MOUNTS.map(([name]) => name))('brings back %s', (name) => {
     expect(written[name]).toContain(' 1001:');
@@ -234,7 +234,7 @@ hooks: { pre_restore: [{ sleep: 1ms }] }
     shell(name, `echo photo >/uploads/one; rmdir /host/inner; ln -s ${outside} /host/inner`);
     request = { stack: name, archive: (await backup(ctx, name, { signal })).archive };
     shell(name, 'echo damaged >/uploads/one');
-  }, 120_000);
+  });
 
   afterAll(() => void fleet.push({ late: null }));
 

@@ -62,7 +62,7 @@ describe('an upgrade to Compose 5', () => {
     await apply();
     const changed = Object.entries(containersOf(NAME)).filter(([name, id]) => before[name] !== id);
     expect(changed.map(([name]) => name)).toEqual([`${NAME}-other-1`]);
-  }, 400_000);
+  });
 
   it('under a running controller heals only the removed container', async () => {
     fleet.push(stack('1'));
@@ -78,7 +78,7 @@ describe('an upgrade to Compose 5', () => {
     );
     expect(containersOf(NAME)).toEqual({ ...others, [`${NAME}-long-1`]: expect.any(String) });
     await expectEmptyPlan();
-  }, 400_000);
+  });
 });
 
 describe.each([
@@ -111,5 +111,5 @@ configs:
       fleet.removeLeftovers();
       docker('rmi', '-f', `${NAME}-built`);
     }
-  }, 400_000);
+  });
 });

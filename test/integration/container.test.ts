@@ -67,7 +67,7 @@ beforeAll(async () => {
   writeFileSync(join(config, '.env'), dotenv.map(([key, value]) => `${key}=${value}\n`).join(''));
   buildBaseImage(baseImage, join(scratch, 'base'));
   compose('build');
-}, 600_000);
+});
 
 afterAll(() => {
   for (const project of [name, stack]) docker('compose', '-p', project, 'down', '--volumes', '--timeout', '1');

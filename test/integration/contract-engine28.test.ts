@@ -10,7 +10,7 @@ let engine: PrivateEngine | undefined;
 beforeAll(async () => {
   engine = await startPrivateEngine({ images: ['windlass-test/busybox:1', 'windlass-test/web:1'] });
   vi.stubEnv('DOCKER_HOST', engine.host);
-}, 300_000);
+});
 afterAll(() => engine?.stop());
 
 test('runs on Engine 28 or newer with the containerd image store', () => {

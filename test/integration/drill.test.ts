@@ -37,7 +37,7 @@ beforeAll(async () => {
   expect(applied.code, applied.err).toBe(0);
   const backedUp = await fleet.windlass('backup', '--group', 'dr');
   expect(backedUp.code, backedUp.err).toBe(0);
-}, 300_000);
+});
 afterAll(() => fleet?.dispose());
 
 describe('a drill', () => {
@@ -95,7 +95,7 @@ describe('a drill', () => {
     const shown = (await fleet.windlass('get', SSO)).out;
     expect(shown).toMatch(/^drill +[0-9a-f]{12}, verified \S+ ago, took /m);
     expect((await fleet.windlass('history', SSO)).out).toMatch(/drill +\S* *succeeded/);
-  }, 300_000);
+  });
 
   it('that was killed is cleaned up by the next controller', async () => {
     await fleet.killed(['backups', 'drill', DB], () => Object.keys(containersOf(`${DB}-drill-boot1`)).length > 0);
@@ -109,5 +109,5 @@ describe('a drill', () => {
     }
     expect(inspect(`${DB}-postgres-1`).State.Status).toBe('running');
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
-  }, 300_000);
+  });
 });

@@ -54,4 +54,4 @@ it('heals the old server after a prune and after a failed migration, without run
 
   expect((await fleet.windlass('reconcile', P, '--wait', '--timeout', '60s')).code).toBe(1);
   expect(readRuns()).toEqual(['1', '2', '2', '2', '2']);
-}, 240_000);
+});

@@ -103,4 +103,4 @@ hooks:
   await runDueCheck();
   await runDueCheck();
   expect([readVersion(WEB), await countEvents('ImageCheckFailed')]).toEqual(['1', 1]);
-}, 240_000);
+});

@@ -85,7 +85,7 @@ vars: { image: "${MARIADB_IMAGE.tag}", database: shop, user: keeper, password: "
     await deps.vault!.put('keeper', `stack/${STACK}`, PASSWORD);
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-  }, 600_000);
+  });
 
   afterAll(async () => {
     await deps?.close();

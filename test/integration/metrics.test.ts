@@ -18,7 +18,7 @@ function expectAccepted(args: readonly string[], input = ''): void {
 
 beforeAll(() => {
   promtool = findServerProgram('promtool').path;
-}, 300_000);
+});
 
 it('accepts the metrics, and the rules use only metrics that exist', async () => {
   const sim = new SimEnvironment();

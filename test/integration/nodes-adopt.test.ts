@@ -79,7 +79,7 @@ beforeAll(async () => {
     await query(host, `create table orders as select '${node}' as node, generate_series(1, 1000)`);
   });
   await Promise.all([...start, fleet.initTrust()]);
-}, 240_000);
+});
 
 afterAll(async () => {
   await fleet?.dispose();

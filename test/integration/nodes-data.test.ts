@@ -135,7 +135,7 @@ volumes: { data: {} }
     settleSamples: 1,
   });
   ctx = new OperationContext(deps);
-}, 360_000);
+});
 
 afterAll(async () => {
   await deps?.close();
@@ -157,14 +157,14 @@ it("archives the node's data of every kind, without its holes", async () => {
   ]);
   expect([notCaptured, payloads.filter(({ plainBytes }) => plainBytes > 1024 * 1024)]).toEqual([[], []]);
   expect(await isRunning()).toBe(true);
-}, 360_000);
+});
 
 it('drills the archive on the node and leaves nothing there', async () => {
   const volumes = await listVolumes();
   expect((await drill(ctx, STACK, { signal })).outcome).toBe('verified');
   expect([await listVolumes(), await describeData()]).toEqual([volumes, archived]);
   expect(attic.hasFile(join(fleet.state, 'stacks', `${PROJECT}-drill@attic`))).toBe(false);
-}, 360_000);
+});
 
 it('puts the previous data back when the node returns from a cut in the middle of the switch', async () => {
   const damaged = await damageData('newer');
@@ -180,7 +180,7 @@ it('puts the previous data back when the node returns from a cut in the middle o
   await reconnect();
   await expect(resumeRestore(ctx, 'cut', restoreOptions)).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
   expect([await describeData(), await isRunning()]).toEqual([damaged, true]);
-}, 360_000);
+});
 
 it('restores every attribute on the node, and later removes the replaced data there', async () => {
   const volumes = await listVolumes();
@@ -194,7 +194,7 @@ it('restores every attribute on the node, and later removes the replaced data th
   for (const data of retained) putRetainedData(deps.state, { ...data, untilMs: data.untilMs - RESTORE_GRACE_MS });
   await removeExpiredData(ctx.forNode('attic'), signal);
   expect([paths.filter((path) => attic.hasFile(path)), await listVolumes()]).toEqual([[], volumes]);
-}, 360_000);
+});
 
 it('stores no archive of a read that is cut, and restarts the service when the node returns', async () => {
   await attic.docker('exec', CONTAINER, 'dd', 'if=/dev/urandom', 'of=/data/large', 'bs=1M', 'count=128');
@@ -217,7 +217,7 @@ it('stores no archive of a read that is cut, and restarts the service when the n
   await reconnect();
   await unquiesceStack(ctx, STACK, signal);
   expect(await isRunning()).toBe(true);
-}, 360_000);
+});
 
 it("has left the controller's data of the same names alone", () => {
   expect(decoys.map((path) => [readdirSync(path), readFileSync(join(path, 'decoy'), 'utf8')])).toEqual(

@@ -17,7 +17,7 @@ const MAIL = { kind: 'email', from: 'Windlass <windlass@example.org>', to: ['ops
 let ntfy: Ntfy;
 beforeAll(async () => {
   ntfy = await startNtfy();
-}, 180_000);
+});
 afterAll(() => ntfy?.stop());
 
 async function openSink(...options: string[]) {
@@ -91,7 +91,7 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   const stored = databases.map((name) => readFileSync(join(fleet.state, name), 'latin1'));
   const written = [...first.lines, ...controller.lines, ...stored].join('\n');
   expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
-}, 300_000);
+});
 
 it('reports a crash loop and a failing health check of suspended stacks with their cause, and sends a heartbeat', async () => {
   const [CRASHING, SICK] = ['wlt-notify-crashing', 'wlt-notify-sick'];
@@ -146,7 +146,7 @@ it('reports a crash loop and a failing health check of suspended stacks with the
     ({ out }) => out.includes('| db refused'),
     240_000,
   );
-}, 600_000);
+});
 
 describe('ntfy', () => {
   it('shows non-ASCII text intact, and takes no header from a title', async () => {

@@ -22,7 +22,7 @@ beforeAll(async () => {
   await repository.protect();
   writeFileSync(people.file('token'), token);
   writeFileSync(people.file('revoked'), '');
-}, 60_000);
+});
 afterAll(async () => {
   await gitea?.stop();
   people.close();
@@ -92,4 +92,4 @@ it('keeps a working anchor and policy under every merge style, and after the los
   people.git('commit', '-qm', 'Remove the old policy');
   await initialise('anna');
   expect(await readStatus()).toMatchObject({ policy: { version: 1, admins: { members: ['anna'] } }, drift: null });
-}, 200_000);
+});

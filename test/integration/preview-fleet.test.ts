@@ -177,4 +177,4 @@ it('plans each of 15 image updates, and fails only the pull request with a missp
   const { status, body } = await readReport(typo);
   expect(status).toBe('failure: Plan: 1 stack invalid');
   expect(body).toContain('enviroment');
-}, 600_000);
+});

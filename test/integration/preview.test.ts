@@ -43,13 +43,13 @@ beforeAll(async () => {
   deps = await openDependencies({ stateDir: fleet.state, source: { name: 'main', url: fleet.bare, ref: 'main' } });
   await deps.vault?.put('key', 'fleet', CANARY);
   expect(await fleet.windlass('apply', '--yes')).toMatchObject({ code: 0 });
-}, 120_000);
+});
 
 afterAll(async () => {
   server.close();
   await deps.close();
   await fleet.dispose();
-}, 60_000);
+});
 
 /** The commit is pushed so that the source can read it, but `base` stays the accepted revision. */
 async function preview(files: Record<string, string>) {
@@ -146,4 +146,4 @@ it('shows the plan on Gitea, and the result after a squash', async () => {
   await repository.merge(number, 'squash');
   await waitForStatus('Deploy: 1 stack succeeded');
   expect(await repository.listComments(number)).toMatchObject([{ body: expect.stringContaining('| succeeded |') }]);
-}, 180_000);
+});

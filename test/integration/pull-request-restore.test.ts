@@ -164,7 +164,7 @@ beforeAll(async () => {
     () => runAs('anna', 'windlass', 'backups', 'list', STACK, '-o', 'json').catch(String),
     (listed) => listed.includes(archive),
   );
-}, 360_000);
+});
 
 afterAll(async () => {
   await stopController();

@@ -121,7 +121,7 @@ describe('on the real engine', () => {
     password = environment(`${DB}-db-1`)['PASSWORD']!;
     archive = (await backupGroup(ctx, 'rec', never, () => {})).archive;
     exec(`${DB}-db-1`, 'sh', '-c', 'echo new > /data/file');
-  }, 120_000);
+  });
   afterAll(async () => {
     await deps?.close();
     await fleet.dispose();
@@ -142,7 +142,7 @@ describe('on the real engine', () => {
     expect(environment(`${SITE}2-web-1`)).toMatchObject({ HOST: `${DB}2`, PASSWORD: password });
     expect(exec(`${DB}-db-1`, 'cat', '/data/file')).toBe('new');
     expect(inspect(`${DB}-db-1`).State.StartedAt).toBe(before.State.StartedAt);
-  }, 120_000);
+  });
 
   it('clones a live stack with a new secret, then moves the clone', async () => {
     const ports = { db: ['127.0.0.1:18497:5432'] };
@@ -166,7 +166,7 @@ describe('on the real engine', () => {
     expect(docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${DB}3`)).not.toBe('');
     const refused = await planRequestOperation(ctx, { ...move, stack: DB, target: `${DB}5` }, never);
     expect(refused).toMatchObject({ kind: 'wait', why: expect.stringMatching(/integrates wlt-rec-db/) });
-  }, 180_000);
+  });
 
   it('a database cloned from its dump accepts the password of the clone', async () => {
     const sql = (stack: string, statement: string): string =>
@@ -187,7 +187,7 @@ describe('on the real engine', () => {
     const tested = await fleet.windlass('stack', 'test', `${PG}2`);
     expect(tested.code, tested.err).toBe(0);
     expect((await vault.list()).filter(({ scope }) => scope.endsWith('-boot1'))).toEqual([]);
-  }, 180_000);
+  });
 
   it('recovers a group on a host that has only the archives and keys', async () => {
     for (const project of [DB, SITE]) {
@@ -212,5 +212,5 @@ describe('on the real engine', () => {
     } finally {
       await bare.close();
     }
-  }, 120_000);
+  });
 });

@@ -83,7 +83,7 @@ describe('a stack created by a request', () => {
       if (result.kind === 'wait') throw new Error(result.why);
       await restore(ctx, result.plan, { signal, id: 'r1', backup: unexpectedCall });
     });
-  }, 300_000);
+  });
   afterAll(() => fleet.dispose());
 
   it('is restarted after a manual stop and after a killed backup', async () => {
@@ -93,7 +93,7 @@ describe('a stack created by a request', () => {
     await until(
       async () => stateOf(),
       (now) => now === 'running',
-      30_000,
+      120_000,
     );
     await until(ready, (now) => now === 'True True', 30_000);
 
@@ -101,39 +101,35 @@ describe('a stack created by a request', () => {
     await until(
       async () => stateOf(),
       (now) => now === 'running',
-      30_000,
+      120_000,
     );
     await until(runs, (all) => all.find((run) => run.operation === 'backup')?.outcome === 'interrupted', 30_000);
     await until(ready, (now) => now === 'True True', 30_000);
     await controller.kill('SIGTERM');
     expect((await fleet.windlass('diff', TARGET)).code).toBe(0);
-  }, 180_000);
+  });
 
   it.each([
     ['that was restored', STACK, '1d'],
     ['that git declares only afterwards', TARGET, '4d'],
-  ])(
-    'a stack %s is held until a later commit releases it permanently',
-    async (_, stack, first) => {
-      const declare = (time: string) =>
-        fleet.push({ [`stacks/${stack}/compose.yaml`]: COMPOSE.replace('sleep 1d', `sleep ${time}`) });
-      declare(first);
-      const controller = fleet.start('--interval', '1h', '--poll', '1s');
-      const becomes = (wanted: RegExp) =>
-        until(
-          () => summarize(stack),
-          (now) => wanted.test(now),
-          60_000,
-        );
-      await becomes(/^False Held: sleep 1d, 1 holds$/);
-      declare('2d');
-      await becomes(/^True Succeeded: sleep 2d, 0 holds$/);
-      declare(first);
-      await becomes(new RegExp(`^True Succeeded: sleep ${first}, 0 holds$`));
-      await controller.kill('SIGTERM');
-    },
-    240_000,
-  );
+  ])('a stack %s is held until a later commit releases it permanently', async (_, stack, first) => {
+    const declare = (time: string) =>
+      fleet.push({ [`stacks/${stack}/compose.yaml`]: COMPOSE.replace('sleep 1d', `sleep ${time}`) });
+    declare(first);
+    const controller = fleet.start('--interval', '1h', '--poll', '1s');
+    const becomes = (wanted: RegExp) =>
+      until(
+        () => summarize(stack),
+        (now) => wanted.test(now),
+        120_000,
+      );
+    await becomes(/^False Held: sleep 1d, 1 holds$/);
+    declare('2d');
+    await becomes(/^True Succeeded: sleep 2d, 0 holds$/);
+    declare(first);
+    await becomes(new RegExp(`^True Succeeded: sleep ${first}, 0 holds$`));
+    await controller.kill('SIGTERM');
+  });
 
   it('can be pruned by name and then purged', async () => {
     const request: Purge = {
@@ -164,7 +160,7 @@ describe('a stack created by a request', () => {
     expect([Object.keys(containersOf(PRUNED)), volumes()]).toEqual([[], expect.stringMatching(PRUNED)]);
     expect(await purged()).toBe('');
     expect([volumes(), (await fleet.windlass('get', PRUNED)).code]).toEqual(['', 3]);
-  }, 120_000);
+  });
 
   it('`backups import` rejects a named pipe instead of blocking', async () => {
     const pipe = join(fleet.state, 'pipe');

@@ -63,7 +63,7 @@ volumes:
   deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
   const host = resolveEngineHost(process.env);
   payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage: IMAGE, isRoot: false });
-}, 180_000);
+});
 afterAll(async () => {
   payloads?.close();
   await deps?.close();
@@ -92,4 +92,4 @@ it('copies the old data back after a failed deploy, and otherwise the archived d
   expect(listVolumes()).toEqual(['data', 'data_before_g1', 'share', 'share_before_g1'].map((key) => `${STACK}_${key}`));
   const retained = docker('volume', 'inspect', '-f', '{{.Mountpoint}}', `${STACK}_share_before_g1`);
   expect(readFileSync(join(retained, 'sub/file'), 'utf8')).toBe('damaged\n');
-}, 400_000);
+});

@@ -57,7 +57,7 @@ volumes: { one: {}, two: {} }
   const backedUp = await fleet.windlass('backup', STACK);
   expect(backedUp.code, backedUp.err).toBe(0);
   archive = backedUp.out.trim();
-}, 300_000);
+});
 afterAll(async () => {
   try {
     docker('rm', '-f', ...USERS);
@@ -74,7 +74,7 @@ it('starts no container on the mixture when the process died too, and then finis
   expect(listStates()).toEqual(['exited no', 'exited no']);
   expect(await startRestore('reboot').exited).toEqual([0, null]);
   expect([readContents(), listStates()]).toEqual([Array(4).fill('archived'), Array(2).fill('running always')]);
-}, 240_000);
+});
 
 it('rolls back once the engine is back when the process lost it', async () => {
   write('live');
@@ -89,4 +89,4 @@ it('rolls back once the engine is back when the process lost it', async () => {
   expect(listStates()).toEqual(['exited no', 'exited no']);
   expect(await startRestore('outage').exited).toEqual([1, null]);
   expect([readContents(), listStates()]).toEqual([Array(4).fill('live'), Array(2).fill('running always')]);
-}, 240_000);
+});

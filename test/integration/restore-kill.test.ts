@@ -71,7 +71,7 @@ describe('a restore whose process is killed', () => {
     const backedUp = await fleet.windlass('backup', STACK);
     expect(backedUp.code, backedUp.err).toBe(0);
     archive = backedUp.out.trim();
-  }, 300_000);
+  });
   afterAll(() => fleet.dispose());
 
   it(
@@ -133,7 +133,7 @@ describe('a restore whose process is killed', () => {
       expect(calls, err).toBeGreaterThan(SWITCH_KILLS);
       // The first calls only prepare the switch, and their number depends on the cache.
       points = pickKillPoints(SWITCH_KILLS, calls - 2, 2).map((at) => at + 2);
-    }, 120_000);
+    });
     afterAll(() => void docker('rm', '-f', OTHER));
 
     it.each(Array.from({ length: SWITCH_KILLS }, (_, nth) => nth))(
@@ -151,7 +151,6 @@ describe('a restore whose process is killed', () => {
         ]);
         expect(listStates()).toEqual(['running always', 'running always']);
       },
-      120_000,
     );
   });
 

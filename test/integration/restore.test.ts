@@ -102,7 +102,7 @@ describe('a restore', () => {
     const again = await fleet.windlass('apply', '--yes');
     expect(again.code, again.err).toBe(0);
     await deps.source.fetch();
-  }, 180_000);
+  });
   afterAll(async () => {
     await deps?.close();
     await fleet.dispose();
@@ -125,7 +125,7 @@ describe('a restore', () => {
     expect(inspect(`${STACK}-web-1`).Id).toBe(before.Id);
     expect(inspect(`${STACK}-web-1`).State.StartedAt).toBe(before.State.StartedAt);
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file')).toBe('new');
-  }, 120_000);
+  });
 
   it('replaces newer data and keeps the replaced copy', async () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
@@ -163,7 +163,7 @@ describe('a restore', () => {
     const snapshot = await ctx.reader.read(deps.store.applied(STACK)!.revision);
     const [evaluated] = await ctx.revisions.evaluate([STACK], snapshot, await ctx.observer.observe([STACK]));
     expect(evaluated?.kind === 'evaluated' && evaluated.diff.changes).toEqual([]);
-  }, 120_000);
+  });
 
   it('can be repeated, and later deploys from git keep the restored data', async () => {
     const second = (await backup(ctx, STACK, { signal: never })).archive;
@@ -176,7 +176,7 @@ describe('a restore', () => {
     expect((inspect(`${STACK}-web-1`)['Config'] as { Image: string }).Image).toBe('windlass-test/busybox:2');
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
-  }, 120_000);
+  });
 
   it('boots twice to replay a dump into a fresh volume', async () => {
     fleet.push(DUMPED);
@@ -208,7 +208,7 @@ describe('a restore', () => {
         '/data/file',
       ),
     ).toBe('new');
-  }, 180_000);
+  });
 
   it('can be undone from its safety archive, which has a fresh dump or else the raw files', async () => {
     const undo = async (id: string) => {
@@ -218,7 +218,7 @@ describe('a restore', () => {
     exec(`${APP}-db`, 'mv', '/data/file', '/data/beyond-dumping');
     expect(await undo('double')).toBe('file\nnew');
     expect(await undo('undo-double')).toBe('beyond-dumping\nold');
-  }, 180_000);
+  });
 
   it('restores PostgreSQL in place and as a copy with the same password', async () => {
     fleet.push({
@@ -250,7 +250,7 @@ describe('a restore', () => {
       expect(sql(target, "select count(*) from pg_roles where rolname = 'reader'")).toBe('1');
       if (target !== PG) expect(sql(PG, 'select v from t')).toBe('new');
     }
-  }, 300_000);
+  });
 
   it('waits for a user of the volume that stopping would remove', async () => {
     const otherContainer = docker(
@@ -322,5 +322,5 @@ volumes:
       `${STACK}_data_before_g2`,
     ]);
     expect(deps.state.request.restores.get('failing')?.phase).toBe('failed');
-  }, 120_000);
+  });
 });

@@ -96,4 +96,4 @@ it('resolves, hides, caches and refreshes the references in vars and env files',
     expect.stringContaining('cannot read pass://shop/missing'),
   ]);
   expect(print('echo $SMTP')).toBe('mail-4711');
-}, 300_000);
+});

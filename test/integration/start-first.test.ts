@@ -60,5 +60,5 @@ describe('a start-first update', () => {
     expect(list('{{.ID}}')).toEqual([successor]);
     const plan = await fleet.windlass('plan', '-o', 'json');
     expect(JSON.parse(plan.out).stacks).toMatchObject([{ changes: [] }]);
-  }, 600_000);
+  });
 });

@@ -33,7 +33,7 @@ const onLaptop = (...args: string[]) =>
 
 beforeAll(async () => {
   gitea = await startGitea();
-}, 120_000);
+});
 afterAll(async () => {
   await gitea?.stop();
   const docker = (...args: string[]) =>
@@ -85,4 +85,4 @@ it('shows archives and the outcome of a restore in a clone', async () => {
   });
   const checks = JSON.parse((await windlass(people.folder, process.env, ['doctor', '-o', 'json'])).out);
   expect(checks).toContainEqual(expect.objectContaining({ check: 'status', ok: true }));
-}, 240_000);
+});

@@ -37,12 +37,12 @@ beforeAll(async () => {
   const images = ['postgres:15', 'keycloak:1', 'busybox:1'].map((image) => `windlass-test/${image}`);
   swarm = await startSwarm(['node1', 'node2', 'node3'], { images });
   fleet = new RemoteFleet({ node1: swarm.manager.getSettings('tls'), node2: swarm.hosts.node2.getSettings('tls') });
-}, 240_000);
+});
 
 afterAll(async () => {
   await fleet?.dispose();
   await swarm?.stop();
-}, 120_000);
+});
 
 describe('keycloak on Swarm', () => {
   const declare = (realm: string) => ({

@@ -67,7 +67,7 @@ beforeAll(async () => {
   await publishPrivateImage(node2);
   const first = { ...node1.getSettings('tls'), managers: [node3.directAddress, 'node2'] };
   fleet = new RemoteFleet({ node1: first, node2: node2.getSettings('ssh') });
-}, 240_000);
+});
 
 afterAll(async () => {
   await fleet?.dispose();
@@ -86,7 +86,7 @@ it('lets another node pull a private image with the credentials of the controlle
   await fleet.waitForReady(head, `${APP}@node1`, `${LOCAL}@node1`);
   expect(await readVersion()).toBe('1');
   for (const secret of [REGISTRY_PASSWORD, AUTH]) expect(fleet.log).not.toContain(secret);
-}, 240_000);
+});
 
 it('deploys through another manager, and moves no Compose stack there', async () => {
   const { node1, node2, node3 } = swarm.hosts;
@@ -97,7 +97,7 @@ it('deploys through another manager, and moves no Compose stack there', async ()
   await waitForUnknown(LOCAL, head);
   for (const host of [node2, node3])
     expect(await host.docker('ps', '--all', '--quiet', '--filter', `name=${LOCAL}`)).toBe('');
-}, 240_000);
+});
 
 it('reports Unknown and changes nothing without a quorum', async () => {
   await swarm.hosts.node3.kill();
@@ -109,4 +109,4 @@ it('reports Unknown and changes nothing without a quorum', async () => {
   const head = fleet.push({ [`stacks/${APP}/compose.yaml`]: formatApp(3) });
   expect(await waitForUnknown(APP, head)).toMatchObject({ reason: 'EngineUnreachable' });
   expect(await readVersion()).toBe('2');
-}, 240_000);
+});

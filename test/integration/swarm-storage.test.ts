@@ -45,4 +45,4 @@ it('has one writer through a rename and a handover, and refuses another definiti
 
   const changed = await apply({ b: IDLE, c: writer('c') }, { driver_opts: { type: 'tmpfs', device: 'tmpfs' } });
   expect([changed.code, changed.out + changed.err]).toEqual([1, expect.stringContaining('VOLUME_CHANGED')]);
-}, 240_000);
+});

@@ -31,12 +31,12 @@ beforeAll(async () => {
   fleet.owns(STACK);
   fleet.removeLeftovers();
   gitea = await startGitea();
-}, 120_000);
+});
 afterAll(async () => {
   if (controller?.kill('SIGKILL')) await once(controller, 'close');
   await gitea?.stop();
   await fleet.dispose();
-}, 120_000);
+});
 
 it('deploys a push through the webhook, as JSON and as a form', async () => {
   const user = await gitea!.createUser('ops');
@@ -85,4 +85,4 @@ api: { tokenFile: token, webhookSecretFile: secret }
   }
   expect(existsSync(laptopState)).toBe(false);
   expect(log).not.toContain(SECRET);
-}, 240_000);
+});

@@ -80,7 +80,7 @@ export function describeOnCall(ui: Dashboard): void {
         api: { publicUrl, trustedProxies: ['127.0.0.1'], oidc },
         notify: [{ url: `http://127.0.0.1:${receiverPort}/`, stacks: [ui.sample.names.mailer] }],
       });
-    }, 600_000);
+    });
 
     afterAll(async () => {
       for (const server of servers) server.close().closeAllConnections();

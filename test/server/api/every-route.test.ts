@@ -71,7 +71,7 @@ async function createFleet() {
     onTestFinished(() => vault.close());
     const env = createEnvSecretProvider({ env: { WINDLASS_SECRET_B: ENV_SECRET }, allowed: [], redactor });
     const redaction = { redact: (text: string) => redactor.redact(text), hide: (text: string) => redactor.add(text) };
-    const envelope = { recipient: async () => 'age1controller', seal: async () => 'sealed', open: async () => '' };
+    const envelope = { recipient: async () => 'age1controller', seal: async () => 'sealed', open: async () => '[]' };
     archives.open({ source, trust, vault, envelope, providers: { env }, ...redaction });
     return vault;
   };
