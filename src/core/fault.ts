@@ -136,7 +136,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'set `adopt: true` on the stack to take over the project, or rename the stack',
   },
-  SERVICE_UNHEALTHY: { retry: 'retry', help: "check the service's logs" },
+  SERVICE_UNHEALTHY: {
+    retry: 'retry',
+    help: "read the health check's output in `windlass get STACK`, then the service's logs",
+  },
   SERVICE_CRASHED: { retry: 'retry', help: "check the service's logs" },
   ONE_SHOT_FAILED: { retry: 'retry', help: "check the one-shot service's logs" },
   UPDATE_ROLLED_BACK: {
