@@ -31,6 +31,7 @@ export function checkPath(written: unknown, { folders }: Boundary, verb: string)
   const text = String(written).replaceAll('$$', '$');
   const path = text.startsWith('/') ? posix.resolve(text) : text;
   if (path.startsWith('/') && folders.some((folder) => isWithin(path, folder))) return [];
-  if (ENGINE_SOCKET.test(path)) return [{ kind: 'socket', description: `${verb} the Docker socket ${path}` }];
+  // A read-only mount does not limit what a socket does.
+  if (ENGINE_SOCKET.test(path)) return [{ kind: 'socket', description: `controls Docker through ${path}` }];
   return [{ kind: 'path', description: `${verb} the host path ${path}` }];
 }

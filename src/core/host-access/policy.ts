@@ -8,6 +8,8 @@ export interface HostAccessPolicy {
   readonly controllerPaths: readonly string[];
   /** The configured helper images, which run with the host's files mounted. */
   readonly helperImages: readonly string[];
+  /** Only in a preview: whether a text has a placeholder, so that only the deploy can judge it. */
+  readonly isUnknown?: (text: string) => boolean;
 }
 
 /** Without a policy, no stack is confined. */

@@ -2,7 +2,7 @@
 // The engine follows links in a mount source at every start, and a container can make one wherever it may write.
 import { dirname, join, relative } from 'node:path';
 import { normalizeImageTag, type ObservedIndex } from '../../core/diff/observed-index.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
@@ -76,8 +76,11 @@ async function findLink(deps: Dependencies, planned: PlannedStack, model: string
     if (writer)
       return `uses ${describeUse(use)} inside the writable ${describeUse(writer)}, so a container could replace it with a link`;
   }
-  for (const { path } of wanted)
-    if (await leadsThroughLink(deps.hostFiles, findRoot(path) ?? treeDir, path)) return `uses ${path} through a link`;
+  for (const { path } of wanted) {
+    const check = leadsThroughLink(deps.hostFiles, findRoot(path) ?? treeDir, path);
+    // A preview may not look at the host, and the deploy checks again.
+    if (await check.catch(ignoreCodes('NOT_PREVIEWED'))) return `uses ${path} through a link`;
+  }
   return null;
 }
 

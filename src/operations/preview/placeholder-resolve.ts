@@ -67,7 +67,13 @@ export class PlaceholderResolve {
   async run(signal?: AbortSignal): Promise<PlaceholderRevision> {
     const [stack, snapshot] = [this.#stack, this.#snapshot];
     const { hostFiles, providers } = this.ports;
-    const deps = { ...this.#restricted, hostFiles, providers, source: this.#openSource() };
+    const deps = {
+      ...this.#restricted,
+      hostFiles,
+      providers,
+      source: this.#openSource(),
+      settings: this.#getSettings(),
+    };
     const inputs = await this.#stage(deps, signal);
     this.#plainEnvFiles = findPlainEnvFiles(inputs, this.#placeholders);
     const closed = await new Resolver(deps).resolve(this.#stack, this.#snapshot, signal, { closed: true });
@@ -75,6 +81,13 @@ export class PlaceholderResolve {
     const resolved = { ...closed, unminted: [] };
     const modelText = await resolved.modelText(signal);
     return { stack, snapshot, resolved, desired: resolved.desired, modelText, ...this.#findConversions(inputs) };
+  }
+
+  /** A private variable may name a folder of the stack as well as one of the host. */
+  #getSettings(): Dependencies['settings'] {
+    const { settings } = this.#restricted;
+    const isUnknown = (text: string): boolean => this.#placeholders.occursIn(text);
+    return settings.hostAccess ? { ...settings, hostAccess: { ...settings.hostAccess, isUnknown } } : settings;
   }
 
   /** Serves git's files with plain `env_file` paths, and with placeholders for the controller's own variables. */

@@ -30,8 +30,10 @@ export function refuseHostAccess(resolution: Resolution, context: ProjectContext
   const policy = findPolicy(resolution);
   if (!policy) return;
   const boundary = { project: context.project, folders: [context.treeDir] };
-  const block = (access: HostAccess, place: Place | undefined): void =>
+  const block = (access: HostAccess, place: Place | undefined): void => {
+    if (policy.isUnknown?.(access.description)) return;
     resolution.block({ ...refuse(describeHostAccess(access)), ...(place && { place }) });
+  };
   for (const access of listHostAccess(JSON.parse(model), boundary))
     block(access, resolution.sources.locate(access.key));
   for (const job of listContainerJobs(resolution)) {

@@ -197,3 +197,31 @@ it('plans a new stack whose .env waits in the overlay', async () => {
     { outcome: 'changed', risks: [{ kind: 'access', summary: expect.stringContaining('${DATA}/a') }], warnings: [] },
   ]);
 });
+
+describe('of a confined stack', () => {
+  const volumes = ['$CONF/web.conf:/web.conf:ro', './data:/data'];
+  async function deployConfined() {
+    const fleet = await deployShop({ ...project({ volumes }), 'conf/web.conf': 'a' }, { '.env': 'CONF=./conf\n' });
+    Object.assign(fleet.sim.deps.settings, { hostAccess: { allow: [], controllerPaths: [], helperImages: [] } });
+    return fleet;
+  }
+
+  it('does not take a placeholder for a host path', async () => {
+    const { preview, merge } = await deployConfined();
+    const bump = project({ volumes, image: 'windlass-test/busybox:2' });
+    expect((await preview(bump))?.outcome).toBe('changed');
+    expect((await merge(bump))?.kind).toBe('evaluated');
+  });
+
+  it.each([{ volumes: [...volumes, '/etc:/host'] }, { volumes, privileged: true }])('refuses %j', async (web) => {
+    const { preview, merge } = await deployConfined();
+    expect(JSON.stringify(await preview(project(web)))).toContain('HOST_ACCESS_REFUSED');
+    expect(await merge(project(web))).toMatchObject({ diagnostics: [{ code: 'HOST_ACCESS_REFUSED' }] });
+  });
+
+  it('refuses a mount through a link in git', async () => {
+    const { merge } = await deployConfined();
+    const evaluation = await merge({ ...project({ volumes: ['./link:/link'] }), link: '\0link:conf' });
+    expect(evaluation).toMatchObject({ kind: 'refused', fault: { code: 'HOST_ACCESS_REFUSED' } });
+  });
+});
