@@ -103,8 +103,8 @@ function checkVolumeOptions(options: unknown): readonly Grant[] {
 const VOLUME_RULES: Rules = {
   ...allowKeys('external labels'),
   // The volume may exist already, and then it keeps its own options.
-  name: (name, { project }, { external }) =>
-    external || !String(name).startsWith(`${project}_`)
+  name: (name, { project, volumes = [] }, { external }) =>
+    external || !(String(name).startsWith(`${project}_`) || volumes.includes(String(name)))
       ? [{ kind: 'volume', description: `is ${name}, which is not the stack's own` }]
       : [],
   driver: unless(/^local$/, 'volume', (name) => `uses the driver ${name}`),

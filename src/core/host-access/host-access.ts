@@ -20,6 +20,8 @@ export interface Boundary {
   readonly project: string;
   /** The absolute paths of the stack's folders, as the model spells them. */
   readonly folders: readonly string[];
+  /** The stack's volumes with other names, which a restore gives to anonymous ones. */
+  readonly volumes?: readonly string[];
 }
 
 export const describeHostAccess = ({ user, description }: HostAccess): string => `${user} ${description}`;

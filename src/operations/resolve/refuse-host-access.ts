@@ -29,7 +29,8 @@ export function refuseRemoteFiles(resolution: Resolution, { sourceTexts }: Stage
 export function refuseHostAccess(resolution: Resolution, context: ProjectContext, model: string): void {
   const policy = findPolicy(resolution);
   if (!policy) return;
-  const boundary = { project: context.project, folders: [context.treeDir] };
+  const volumes = (resolution.variant.private?.anonymous ?? []).map(({ name }) => name);
+  const boundary = { project: context.project, folders: [context.treeDir], volumes };
   const block = (access: HostAccess, place: Place | undefined): void => {
     if (policy.isUnknown?.(access.description)) return;
     resolution.block({ ...refuse(describeHostAccess(access)), ...(place && { place }) });
