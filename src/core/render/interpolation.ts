@@ -6,6 +6,7 @@ export type Lookup = (name: string) => string | undefined;
 /** An unset variable expands to its name between these two noncharacters, so that it can be traced through other variables. */
 const UNSET = /\ufdd0(\w+)\ufdd1/g;
 const MAX_NESTING = 32;
+const INVALID_SYNTAX = 'invalid interpolation format; write `$$` for a literal dollar sign';
 /** Variables that repeat each other grow exponentially. Expansion stops at the size of Linux's largest environment variable. */
 const MAX_VALUE_LENGTH = 128 * 1024;
 
@@ -19,9 +20,9 @@ export const markUnset = (name: string): string => `\ufdd0${name}\ufdd1`;
 /** Returns the literal texts, with the name of an unset variable between each two. */
 export const splitAtUnset = (traced: string): string[] => traced.split(UNSET);
 
-/** Invalid syntax is kept as it is, for Compose to report. */
-export function interpolate(template: string, lookup: Lookup, depth = 0): string {
-  const variable = /\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:\}|(:?[-+?])))/g;
+/** Invalid syntax is kept as it is, for Compose to report. `onError` gets each reason for which Compose would fail. */
+export function interpolate(template: string, lookup: Lookup, onError?: (reason: string) => void, depth = 0): string {
+  const variable = /\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:\}|(:?[-+?]))|\{)/g;
   let result = '';
   let copied = 0;
   for (
@@ -29,15 +30,25 @@ export function interpolate(template: string, lookup: Lookup, depth = 0): string
     match && result.length < MAX_VALUE_LENGTH;
     match = variable.exec(template)
   ) {
-    const [, bare, name = bare, operator] = match;
+    const [written, bare, name = bare, operator] = match;
+    if (written === '${') {
+      onError?.(INVALID_SYNTAX);
+      continue;
+    }
     let value = name === undefined ? '$' : lookup(name);
     if (operator !== undefined) {
       const end = findClosingBrace(template, variable.lastIndex);
-      if (end < 0 || depth > MAX_NESTING) break;
-      const argument = interpolate(template.slice(variable.lastIndex, end), lookup, depth + 1);
+      if (end < 0 || depth > MAX_NESTING) {
+        onError?.(INVALID_SYNTAX);
+        break;
+      }
       const isSet = value !== undefined && (!operator.startsWith(':') || withoutUnset(value) !== '');
+      const usesArgument = isSet === operator.endsWith('+');
+      const text = template.slice(variable.lastIndex, end);
+      const argument = interpolate(text, lookup, usesArgument ? onError : undefined, depth + 1);
       if (operator.endsWith('+')) value = isSet ? argument : '';
       else if (operator.endsWith('-') && !isSet) value = argument;
+      else if (!isSet) onError?.(`required variable ${name} is missing a value${text && `: ${text}`}`);
       variable.lastIndex = end + 1;
     }
     result += template.slice(copied, match.index) + (value ?? markUnset(name ?? ''));
@@ -46,16 +57,24 @@ export function interpolate(template: string, lookup: Lookup, depth = 0): string
   return result + template.slice(copied);
 }
 
+/** If the braces do not pair up, Compose takes the last one. */
 function findClosingBrace(text: string, start: number): number {
-  for (let index = start, open = 1; index < text.length; index++) {
+  let last = -1;
+  for (let index = start, open = 1; index < text.length && open > 0; index++) {
     if (text[index] === '{') open++;
-    else if (text[index] === '}' && --open === 0) return index;
+    else if (text[index] === '}') [open, last] = [open - 1, index];
   }
-  return -1;
+  return last;
 }
 
-const ASSIGNMENT =
-  /^[ \t]*(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t]*[=:][ \t]*(?:"((?:[^"\\]|\\[\s\S])*)"|'((?:[^'\\]|\\[\s\S])*)'|(.*))/gmu;
+const BLANKS = String.raw`\t\v\f\r \x85\xa0`;
+const NAME = String.raw`(?:export[ \t]+(?![ \t]))?(?<name>[\p{L}\p{N}_.[\]${BLANKS}-]*)`;
+const VALUE = String.raw`"(?<double>(?:[^"\\]|\\.)*)"|'(?<single>(?:[^'\\]|\\.)*)'|(?<bare>[^\n]*)`;
+/** A comment, a name with or without a value, or a line that Compose rejects. */
+const STATEMENT = new RegExp(
+  String.raw`(?<space>[\s\x85]*)(?:#[^\n]*|${NAME}(?:\n|$|[=:][${BLANKS}]*(?:${VALUE}))|(?<invalid>[^\n]+))`,
+  'gsu',
+);
 const ESCAPES: Readonly<Record<string, string>> = {
   a: '\x07',
   b: '\b',
@@ -69,15 +88,37 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\',
 };
 
+const expandEscapes = (text: string): string =>
+  text.replace(/\\(?:0([0-3][0-7]{2})|(.))/g, (written, octal: string | undefined, letter: string) =>
+    octal ? String.fromCharCode(Number.parseInt(octal, 8)) : (ESCAPES[letter] ?? written),
+  );
+
+interface EnvFileOptions {
+  /** The variables of earlier files. Those of this file are added. */
+  readonly values?: Map<string, string>;
+  /** Gets the offset of each statement that Compose would reject. */
+  readonly onError?: (offset: number) => void;
+}
+
 /** The variables of an env file. In references, `lookup` takes precedence over earlier lines. */
-export function evaluateEnvFile(text: string, lookup: Lookup): Map<string, string> {
-  const values = new Map<string, string>();
-  const expand = (template: string): string => interpolate(template, (name) => lookup(name) ?? values.get(name));
-  for (const [, name = '', doubleQuoted, singleQuoted, bare = ''] of text.matchAll(ASSIGNMENT)) {
-    if (singleQuoted !== undefined) values.set(name, singleQuoted.replaceAll("\\'", "'"));
-    else if (doubleQuoted === undefined) values.set(name, expand(bare.replace(/ #.*/, '').trimEnd()));
-    else
-      values.set(name, expand(doubleQuoted.replace(/\\(.)/g, (written, letter: string) => ESCAPES[letter] ?? written)));
+export function evaluateEnvFile(
+  text: string,
+  lookup: Lookup,
+  { values = new Map(), onError }: EnvFileOptions = {},
+): Map<string, string> {
+  for (const { index, groups = {} } of text.matchAll(STATEMENT)) {
+    const { space = '', double, single, bare, invalid } = groups;
+    const name = groups['name']?.trimEnd() ?? '';
+    const reject = (): void => onError?.(index + space.length);
+    const expand = (template: string): string =>
+      interpolate(template, (other) => lookup(other) ?? values.get(other), reject);
+    // The last line may be any words if it has no line break.
+    const isLastWords = index + space.length + name.length === text.length;
+    if (invalid !== undefined || (name.includes(' ') && !isLastWords) || /^["']/.test(bare ?? '')) reject();
+    if (name === '' || name.includes(' ')) continue;
+    if (single !== undefined) values.set(name, single.replaceAll("\\'", "'"));
+    else if (double !== undefined) values.set(name, expand(expandEscapes(double)));
+    else if (bare !== undefined) values.set(name, expand(bare.replace(/ #.*/s, '').trimEnd()));
   }
   return values;
 }

@@ -25,14 +25,7 @@ export type Query =
   /** The plaintext of a SOPS file. */
   | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
   /** The documents of a YAML file as Compose parses them, uninterpolated, as a JSON array. */
-  | { readonly kind: 'parse'; readonly text: string }
-  /** The templates as Compose interpolates them, as a JSON array. */
-  | {
-      readonly kind: 'interpolate';
-      readonly templates: readonly string[];
-      readonly dotenv: string;
-      readonly vars: Readonly<Record<string, string>>;
-    };
+  | { readonly kind: 'parse'; readonly text: string };
 
 /** The repository path of a tracked file, or a query. */
 export type LoadRequest = string | Query;

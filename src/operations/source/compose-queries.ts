@@ -1,18 +1,10 @@
-// Lets Compose parse or interpolate text for the loader. The text is wrapped in an extension field of an empty project, so
+// Lets Compose parse YAML that our parser rejects. The text is wrapped in an extension field of an empty project, so
 // Compose neither validates it nor follows its references.
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
-import type { Query } from '../../core/spec/loaded.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-export type ComposeQuery = Extract<Query, { kind: 'parse' | 'interpolate' }>;
-
 const MAX_CACHED_ANSWERS = 2_000;
-const SETTING_PREFIX = 'WINDLASS_SETTING_';
-
-/** Compose would act on these variables, and overwrite the project name, instead of only substituting them. */
-const renameSettings = (text: string): string =>
-  text.replace(/\bCOMPOSE_(?:PROJECT_NAME|FILE|PROFILES|PATH_SEPARATOR)\b/g, `${SETTING_PREFIX}$&`);
 
 export class ComposeQueries {
   readonly #deps: Dependencies;
@@ -22,10 +14,10 @@ export class ComposeQueries {
     this.#deps = deps;
   }
 
-  /** Returns a JSON array. Throws COMPOSE_INVALID if Compose rejects the input. */
-  async answer(query: ComposeQuery): Promise<string> {
-    const key = createHash('sha256').update(JSON.stringify(query)).digest('hex');
-    const answer = this.#answers.get(key) ?? (await this.#run(query));
+  /** Returns the documents as a JSON array. Throws COMPOSE_INVALID if Compose rejects the input. */
+  async parse(text: string): Promise<string> {
+    const key = createHash('sha256').update(text).digest('hex');
+    const answer = this.#answers.get(key) ?? (await this.#run(text));
     if (this.#answers.size >= MAX_CACHED_ANSWERS) this.#answers.clear();
     this.#answers.set(key, answer);
     if (answer instanceof Fault) throw answer;
@@ -33,36 +25,18 @@ export class ComposeQueries {
   }
 
   /** A rejection is returned, because it can be cached. Transient failures are thrown. */
-  async #run(query: ComposeQuery): Promise<string | Fault> {
+  async #run(text: string): Promise<string | Fault> {
     const { files, engine } = this.#deps;
     const scratch = await files.scratch();
     const { directory } = scratch;
     try {
-      let environment: Record<string, string> = {};
-      if (query.kind === 'interpolate') {
-        const dotenv = Buffer.from(renameSettings(query.dotenv));
-        const oid = createHash('sha1').update(`blob ${dotenv.length}\0`).update(dotenv).digest('hex');
-        await files.materialize({
-          directory,
-          files: [{ path: '.env', mode: '100644', oid }],
-          before: {},
-          read: async () => dotenv,
-        });
-        environment = Object.fromEntries(
-          Object.entries(query.vars).map(([name, value]) => [renameSettings(name), value]),
-        );
-      }
-      const text =
-        query.kind === 'parse'
-          ? wrapDocuments(query.text)
-          : JSON.stringify({ services: {}, 'x-values': query.templates.map(renameSettings) });
       const output = await engine.resolve({
         project: 'windlass',
         directory,
         files: [],
-        text,
+        text: wrapDocuments(text),
         profiles: [],
-        environment,
+        environment: {},
       });
       const values = (JSON.parse(output) as Record<string, unknown>)['x-values'];
       if (!Array.isArray(values))
@@ -70,11 +44,7 @@ export class ComposeQueries {
       return JSON.stringify(values.filter((value) => value !== null)).replaceAll('$$', '$');
     } catch (error) {
       if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
-      // Compose quotes the line of an env file that it cannot read, and that line may hold a secret.
-      const message = error.message.includes('.env')
-        ? "Docker Compose cannot read the project's env files; run `docker compose config` in a checkout to see the line"
-        : error.message.replaceAll(SETTING_PREFIX, '').replace(/ x-values\S*:/, ':');
-      return new Fault('COMPOSE_INVALID', message);
+      return new Fault('COMPOSE_INVALID', error.message.replace(/ x-values\S*:/, ':'));
     } finally {
       await scratch.dispose();
     }

@@ -64,7 +64,7 @@ export class RequestReader {
       }))
         ? ''
         : { refused: 'missing' };
-    if (query.kind !== 'decrypt') return this.#compose.answer(query);
+    if (query.kind === 'parse') return this.#compose.parse(query.text);
     const sops = this.#deps.providers?.sopsFiles;
     if (!sops) throw new Fault('SECRET_REFUSED', 'SOPS decryption is not configured');
     return new TextDecoder().decode(await sops.decrypt(query.path, Buffer.from(query.text)));

@@ -13,6 +13,7 @@ const compose = 'services:\n  web:\n    image: windlass-test/web:1\n';
 const decrypt = vi.fn(async () => Buffer.from('COMPOSE_PROJECT_NAME=sealed\n'));
 let sim: SimEnvironment;
 let reader: FleetReader;
+let plugin: ReturnType<typeof openCompose>;
 let composeCalls: number;
 
 beforeEach(() => {
@@ -20,7 +21,7 @@ beforeEach(() => {
   mkdirSync(overlayPath('a'), { recursive: true });
   sim.useOverlay(overlayPath(''));
   composeCalls = 0;
-  const plugin = openCompose({
+  plugin = openCompose({
     run,
     environment: process.env,
     host: { url: `unix://${sim.dir}/unused.sock`, certificates: null },
@@ -42,15 +43,14 @@ const overlayPath = (path: string): string => join(sim.dir, 'checkout', path);
 const push = async (files: Record<string, string>): Promise<LoadedFleet> =>
   (await reader.read(sim.source.push(files))).fleet;
 
-it('interpolates names and profiles, calling Compose only where needed and only once', async () => {
+it('interpolates names and profiles, without calling Compose', async () => {
   const fleet = await push({
     'a/compose.yaml': `name: \${COMPOSE_PROJECT_NAME:-Shop}-\${STAGE}\n${compose}`,
     'a/.env': `STAGE=live\nCOMPOSE_PROFILES=\${STAGE},\${MORE:-db}\n`,
     'b/compose.yaml': `${compose}    volumes: ["\${DATA:-/srv}/b:/b"]\n`,
   });
   expect(fleet.stacks.get('shop-live')?.layout).toMatchObject({ profiles: ['live', 'db'] });
-  await push({ 'a/README.md': 'new' });
-  expect(composeCalls).toBe(2);
+  expect(composeCalls).toBe(0);
 });
 
 it('follows includes, extends and mounts through variables', async () => {
@@ -72,6 +72,7 @@ it('follows includes, extends and mounts through variables', async () => {
     'db/db.env',
     'lib/base.yaml',
   ]);
+  expect(composeCalls).toBe(0);
 });
 
 it('lets Compose decide about syntax that the YAML library rejects', async () => {
@@ -88,6 +89,40 @@ it('does not quote a malformed env file', async () => {
   const errors = (await push({ 'a/compose.yaml': `name: $NAME\n${compose}` })).broken.get('a');
   expect(errors).toMatchObject([{ code: 'COMPOSE_INVALID' }]);
   expect(JSON.stringify(errors)).not.toContain('hunter2');
+});
+
+it('limits what variables expand to', async () => {
+  const lines = Array.from({ length: 100 }, (_, index) => `V${index + 1}=$V${index}$V${index}`);
+  const fleet = await push({ 'a/compose.yaml': `name: $NAME\n${compose}`, 'a/.env': `V0=x\n${lines.join('\n')}` });
+  expect(fleet.broken.get('a')).toMatchObject([{ code: 'COMPOSE_INVALID', summary: expect.stringContaining('4 MiB') }]);
+});
+
+it.each([
+  ['$A-$B', 'A="one" B=\'two\' # comment\r\n'],
+  ['$A-$B', '\ufeffexport\tA\u00a0: one\nONLY_A_NAME\n=nameless\nB="\\0170"\nlast words'],
+  [`\${A:-one}-\${A-two}-\${A:+three}-\${A+four}-\${B:-\${C:-five}}`, 'A=$UNSET'],
+  ['$A', `A=one\nB="first\nA=two\n"\nC=\${D:-a{b}\nE=$ $1\n`],
+  [`\${A:?}\${B?}`, 'A=one\nB='],
+  [`\${A:?why}x`, 'A='],
+  [`\${A:-\${B?}}`, ''],
+  [`\${A/x/y}`, 'A=one'],
+  [`\${A:-one`, ''],
+  ['$A', 'A=one\nB C=two\n'],
+  ['$A', 'A=one\nB="two"!\n'],
+  ['$A', "A=one\nB='two\n"],
+  ['$A', `A=one\nB=\${C:?}\n`],
+  ['$A', `A=one\nB=\${}\n`],
+])('takes the name %j with the .env %j as Compose does', async (template, dotenv) => {
+  writeFileSync(overlayPath('a/.env'), dotenv);
+  const text = `x-name: ${JSON.stringify(template)}\n${compose}`;
+  const expected = await plugin
+    .resolve({ project: 'a', directory: overlayPath('a'), files: [], text, profiles: [], environment: {} })
+    .then(
+      (model) => JSON.parse(model)['x-name'],
+      (error) => error.code,
+    );
+  const fleet = await push({ 'a/compose.yaml': text.slice('x-'.length) });
+  expect([...fleet.stacks.keys()][0] ?? [...fleet.broken.values()][0]?.[0]?.code).toBe(expected);
 });
 
 it('decrypts a .env only if it holds a Compose setting', async () => {

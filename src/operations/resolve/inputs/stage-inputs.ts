@@ -357,7 +357,7 @@ async function parseComposeFile(resolution: Resolution, file: string, text: stri
   if (diagnostics.length === 0) return parsed;
   if (diagnostics.some(({ code }) => code !== 'YAML_INVALID')) throw resolution.invalid(...diagnostics);
   try {
-    const values = JSON.parse(await new ComposeQueries(resolution.deps).answer({ kind: 'parse', text })) as unknown[];
+    const values = JSON.parse(await new ComposeQueries(resolution.deps).parse(text)) as unknown[];
     return values.map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
   } catch (error) {
     throw error instanceof Fault && error.code === 'COMPOSE_INVALID' ? resolution.invalid(...diagnostics) : error;

@@ -77,7 +77,7 @@ export class ComposeGraph {
     }
   }
 
-  /** Returns the references that can add something to the project, without variables. Calls Compose once at most. */
+  /** Returns the references that can add something to the project, without variables. */
   *#interpolate(
     references: readonly Reference[],
     base: string,

@@ -1,5 +1,7 @@
-// The variables of one Compose project. Literal values are read here; Compose is asked only when a value needs interpolation.
+// The variables of one Compose project. They are evaluated without Compose, because every command loads all projects.
 
+import { FAULTS } from '../../../fault.ts';
+import { evaluateEnvFile, interpolate, type Lookup, withoutUnset } from '../../../render/interpolation.ts';
 import type { Place } from '../../diagnostic.ts';
 import { parseDotenv } from '../../dotenv.ts';
 import { detectEncryption } from '../../encrypted-file.ts';
@@ -11,6 +13,8 @@ import type { ProjectFiles } from './project-files.ts';
 
 /** Replaces a secret reference: the loader resolves no secrets, and names and paths are public. */
 const SECRET_PLACEHOLDER = '<windlass-secret>';
+/** Variables that repeat each other grow exponentially, and the files may come from a pull request. */
+const MAX_EXPANDED_BYTES = 4 * 1024 * 1024;
 
 export interface EnvFile {
   readonly path: string;
@@ -101,15 +105,29 @@ export class ProjectEnvironment {
     defaults: readonly EnvFile[] = [],
     overrides: Readonly<Record<string, string>> = {},
   ): Reading<string[] | Failure> {
-    const texts: string[] = [];
+    // The home folder is the host's, and `~` stands for it in a path.
+    const vars = new Map(Object.entries({ ...this.#vars, ...overrides, HOME: '~' }));
+    const values = new Map<string, string>();
+    let problem: string | undefined;
+    let expandedBytes = 0;
+    const lookup: Lookup = (name) => {
+      const value = vars.get(name) ?? values.get(name);
+      expandedBytes += value?.length ?? 0;
+      if (expandedBytes > MAX_EXPANDED_BYTES) problem ??= 'the variables expand to more than 4 MiB';
+      return problem === undefined ? value : '';
+    };
     for (const file of [...defaults, ...this.envFiles]) {
       const text = yield* this.#decrypt(file);
       if (typeof text !== 'string') return text;
-      texts.push(text);
+      const onError = (offset: number): void => {
+        // The line is not quoted, because it may hold a secret.
+        problem ??= `Docker Compose cannot read line ${text.slice(0, offset).split('\n').length} of ${file.path}; run \`docker compose config\` in a checkout to see why`;
+      };
+      evaluateEnvFile(text, lookup, { values, onError });
     }
-    const vars = { ...this.#vars, ...overrides };
-    const answer = yield* this.#files.ask({ kind: 'interpolate', templates, dotenv: texts.join('\n'), vars });
-    return typeof answer === 'string' ? (JSON.parse(answer) as string[]) : answer;
+    const results = templates.map((template) => interpolate(template, lookup, (reason) => (problem ??= reason)));
+    if (problem === undefined) return results.map(withoutUnset);
+    return { refused: 'failed', code: 'COMPOSE_INVALID', message: problem, help: FAULTS.COMPOSE_INVALID.help };
   }
 
   /** Whether interpolation can put `..` into the template. If not, the path stays below its literal prefix or is a host path. */
