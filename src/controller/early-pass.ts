@@ -107,12 +107,14 @@ export class EarlyPass {
     const outgoing = listOutgoingStacks(deps, snapshot.fleet);
     // Renames and handovers are decided together with the prune.
     if (filterOutgoing(outgoing, node).pruned.length > 0) return null;
-    const index = assumeEmptyEngine(await this.#parts.monitor.observe(names));
+    const index = assumeEmptyEngine(await this.#parts.monitor.observeStacks(names));
     if (index.observed.engineFault || index.observed.swarmFault) return null;
     await stopReplacedCopies(ctx, index, abort);
     const evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
     if (!evaluations.every((evaluation) => evaluation.kind === 'evaluated')) return null;
-    return this.#involvesOtherStacks(snapshot.fleet, evaluations, index) ? null : evaluations;
+    // The evaluation has observed the whole node if another container may have one of the ports or names.
+    const whole = evaluations.find((evaluation) => !evaluation.index.observed.onlyProjects)?.index;
+    return this.#involvesOtherStacks(snapshot.fleet, evaluations, whole ?? index) ? null : evaluations;
   }
 
   #involvesOtherStacks(fleet: LoadedFleet, evaluations: readonly EvaluatedStack[], index: ObservedIndex): boolean {

@@ -138,7 +138,8 @@ export class HealthWatch {
       for (const stack of stacks) if (!deployed.includes(stack)) getJudgements(deps).delete(stack);
       // Another manager may stand in for a Swarm.
       if (deployed.length === 0 || (this.#hasOutage() && !ctx.observer.usesSwarm())) return;
-      const observed = await raceAbort(ctx.observer.observe(deployed), stop).catch(ignoreFault);
+      const desired = deployed.flatMap((stack) => this.#findApplied(stack)?.desired ?? []);
+      const observed = await raceAbort(ctx.observer.observeStacks(desired), stop).catch(ignoreFault);
       if (!observed && !this.#hasOutage()) for (const stack of deployed) this.noteChange(stack);
       if (!observed || (this.#hasOutage() && !observed.observed.engineFault)) return;
       const index = assumeEmptyEngine(observed);

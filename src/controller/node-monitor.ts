@@ -125,6 +125,15 @@ export class NodeMonitor {
     return raceAbort(this.#scope.ctx.observer.observe(stacks), this.#scope.stop);
   }
 
+  /** Like `observe`, but may leave out other projects. The first evaluation of a new stack needs them all. */
+  observeStacks(stacks: readonly string[]): Promise<ObservedIndex> {
+    const { deps, ctx, stop } = this.#scope;
+    const deployed = stacks.flatMap((stack) => deps.store.applied(stack)?.desired ?? []);
+    return deployed.length < stacks.length
+      ? this.observe(stacks)
+      : raceAbort(ctx.observer.observeStacks(deployed), stop);
+  }
+
   /** Returns null if the engine answers in time, and otherwise the error. */
   async probe(timeoutMs: number, signal: AbortSignal): Promise<Fault | null> {
     const { engine, clock } = this.#scope.deps;
@@ -207,7 +216,7 @@ export class NodeMonitor {
   async observeStack(stack: string): Promise<ObservedIndex | null> {
     if (this.#shared?.stacks.includes(stack)) return this.#shared.index;
     try {
-      const index = assumeEmptyEngine(await this.observe([stack]));
+      const index = assumeEmptyEngine(await this.observeStacks([stack]));
       if (!this.isUnobserved(stack, index.observed)) return index;
       const { engineFault, swarmFault } = index.observed;
       this.reportError(engineFault ?? swarmFault);

@@ -49,7 +49,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
   const { desired } = stack;
 
   async function listContainers(service: string | null, signal: AbortSignal): Promise<readonly ObservedContainer[]> {
-    const { containers } = await runtime.observe({ inspect: 'known', signal });
+    const { containers } = await runtime.observe({ inspect: 'known', onlyProjects: [desired.project], signal });
     return containers
       .filter(
         (container) => container.project === desired.project && !container.oneOff && container.state !== 'removing',

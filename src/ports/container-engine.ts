@@ -45,6 +45,8 @@ export interface ObserveOptions {
    * whose namespaces they share.
    */
   readonly inspect: 'known' | 'all' | readonly string[];
+  /** Allows the engine to list only the containers of these projects. The result says whether it did. */
+  readonly onlyProjects?: readonly string[];
   readonly signal?: AbortSignal;
 }
 

@@ -184,6 +184,10 @@ describe.each([
         list.map(({ name, state, health, detail }) => `${name} ${state} ${health} ${detail?.restartCount}`).sort();
       expect(summarize(await world.runtime.observeProject(target.project))).toEqual(summarize(projectContainers));
       expect(await world.runtime.observeProject(`${target.project}-absent`)).toEqual([]);
+      const onlyProjects = [target.project, `${target.project}-absent`];
+      const own = await world.runtime.observe({ inspect: onlyProjects, onlyProjects });
+      expect(own.onlyProjects).toEqual(onlyProjects);
+      expect(summarize(own.containers)).toEqual(summarize(projectContainers));
       expect((await world.runtime.observeImages()).flatMap(({ tags }) => tags)).toContain('windlass-test/web:1');
       const web = projectContainers
         .filter((container) => container.service === 'web')

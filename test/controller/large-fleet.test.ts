@@ -6,7 +6,7 @@ import { Resync } from '../../src/controller/resync.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { markInstalling } from '../../src/state/inventory.ts';
 import { listUndeclaredInventory } from '../../src/state/undeclared-stacks.ts';
-import { declare, NodeFleet, READY } from './node-fleet.ts';
+import { compose, declare, NodeFleet, READY } from './node-fleet.ts';
 
 let fleet: NodeFleet;
 beforeEach(() => {
@@ -30,6 +30,26 @@ it('deploys many stacks without reading the inventory or resyncing for each', as
   await fleet.wait(2_000);
   expect(inventoryReads.mock.calls.length).toBeLessThan(names.length);
   expect(resyncs.mock.calls.filter(([trigger]) => trigger.startsWith('network'))).toHaveLength(1);
+});
+
+it('lists the containers of other stacks only to resync, and not to update or heal one', async () => {
+  const text = (image: string): string => `${compose(image)}    network_mode: none\n`;
+  fleet.push({ ...declare('shop', '', text('web:1')), ...declare('wiki', '') });
+  const observe = vi.spyOn(fleet.sim.deps.engine, 'observe');
+  const listWhole = () => observe.mock.calls.flatMap(([{ onlyProjects, inspect }]) => (onlyProjects ? [] : [inspect]));
+  await fleet.start();
+  await fleet.until({ shop: READY, wiki: READY });
+  await fleet.wait(5_000);
+  observe.mockClear();
+  fleet.push(declare('shop', '', text('web:2')));
+  await fleet.wait(20_000);
+  expect(fleet.sim.deps.store.applied('shop')?.revision).toBe(fleet.sim.source.head);
+  expect(listWhole()).toEqual([['shop', 'wiki']]);
+  observe.mockClear();
+  fleet.worlds.local.stop('shop-web-1');
+  await fleet.wait(20_000);
+  expect(fleet.sim.deps.store.runs({ stack: 'shop', limit: 1 })).toMatchObject([{ operation: 'heal' }]);
+  expect(listWhole()).toEqual([]);
 });
 
 it('resyncs after a network event although many stacks stay busy', async () => {

@@ -71,10 +71,11 @@ export class ContainerCache {
     for (const [id, owner] of this.#projects) if (owner === project) this.invalidate(id);
   }
 
-  /** Takes the project of each existing container, by ID, and evicts all other containers. */
-  syncContainers(containers: ReadonlyMap<string, string>): void {
-    this.#projects.clear();
+  /** Takes the project of each listed container, by ID. After a complete list, it evicts all other containers. */
+  syncContainers(containers: ReadonlyMap<string, string>, isComplete = true): void {
+    if (isComplete) this.#projects.clear();
     for (const [id, project] of containers) this.#projects.set(id, project);
+    if (!isComplete) return;
     for (const collection of [this.#details, this.#versions, this.#signalledAtMs, this.#manuallyStopped]) {
       for (const id of collection.keys()) if (!containers.has(id)) collection.delete(id);
     }

@@ -39,6 +39,17 @@ export async function findPortsWithoutListener(
   return new Map(affected);
 }
 
+/** If this is false, `findPortsWithoutListener` reports none of these containers, whatever others it is given. */
+export async function mayLackListener(
+  containers: readonly ApiContainer[],
+  networks: readonly ApiNetwork[],
+): Promise<boolean> {
+  const ports = [...listPublishedPorts(containers).values()].flat();
+  if (ports.length === 0 || !sharesNetworkNamespace(networks)) return false;
+  const listening = await readListeningPorts(ports);
+  return listening !== null && !ports.every((port) => listening.has(port));
+}
+
 function listPublishedPorts(containers: readonly ApiContainer[]): Map<string, readonly number[]> {
   const published = new Map<string, readonly number[]>();
   for (const { Id, State, Ports } of containers) {

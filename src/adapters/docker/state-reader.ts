@@ -5,7 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import type { ContainerDetail, Observed, ObservedContainer, ObservedImage } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ObserveOptions } from '../../ports/container-engine.ts';
-import type { ApiClient, ApiRequest } from './api/client.ts';
+import type { ApiClient } from './api/client.ts';
 import {
   type ApiContainer,
   type ApiImage,
@@ -22,7 +22,7 @@ import {
 import { passGate } from './api/with-engine.ts';
 import type { ContainerCache } from './container-cache.ts';
 import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
-import { findPortsWithoutListener } from './port-listeners.ts';
+import { findPortsWithoutListener, mayLackListener } from './port-listeners.ts';
 
 interface EngineIdentity {
   readonly id: string;
@@ -87,14 +87,21 @@ export function createStateReader(
     return found && toContainerDetail(found);
   }
 
-  async function observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]> {
+  function listProject(project: string, signal: AbortSignal | undefined): Promise<readonly ApiContainer[]> {
     const query = { all: 1, filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
-    const containers = await client.json<readonly ApiContainer[]>({
-      method: 'GET',
-      path: '/containers/json',
-      query,
-      signal,
-    });
+    return client.json({ method: 'GET', path: '/containers/json', query, signal });
+  }
+
+  /** A container must match all labels of a filter, so each project needs a call of its own. */
+  async function listContainers({ onlyProjects, signal }: ObserveOptions): Promise<readonly ApiContainer[]> {
+    const listed: readonly ApiContainer[] = onlyProjects
+      ? (await awaitAll(onlyProjects.map((project) => listProject(project, signal)))).flat()
+      : await client.json({ method: 'GET', path: '/containers/json', query: { all: 1 }, signal });
+    return listed.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER);
+  }
+
+  async function observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]> {
+    const containers = await listProject(project, signal);
     const details = new Map<string, ContainerDetail | null | undefined>();
     await forEachConcurrently(containers, inspectConcurrency, async ({ Id }) => {
       details.set(Id, cache.getDetail(Id) ?? (await readDetail(Id, signal)));
@@ -113,17 +120,15 @@ export function createStateReader(
   }
 
   async function observe(input: ObserveOptions): Promise<Observed> {
+    const { onlyProjects, ...wholeNode } = input;
     const { signal } = input;
     const atMs = clock.nowMs();
-    const list = <T>(listPath: string, query?: ApiRequest['query']) =>
-      client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
+    const list = <T>(path: string) => client.json<T>({ method: 'GET', path, signal });
     // The gate has already asked, and knows when the engine was replaced. Its time must not count against the lists.
     const known = client.host.gate && (await passGate(client.host.gate, signal));
     const [engine, containers, networks, volumes, images] = await awaitAll([
       known ?? identity ?? identify(signal),
-      list<readonly ApiContainer[]>('/containers/json', { all: 1 }).then((all) =>
-        all.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER),
-      ),
+      listContainers(input),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
       observeImages(signal),
@@ -132,6 +137,8 @@ export function createStateReader(
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
       throw error;
     });
+    // Only the ports of other projects tell a failed proxy from an engine that has no proxies.
+    if (onlyProjects && isLocal && (await mayLackListener(containers, networks))) return observe(wholeNode);
     const observedNetworks = networks.map(toObservedNetwork);
     const observedVolumes = (volumes.Volumes ?? []).map(toObservedVolume);
     owners = {
@@ -140,6 +147,7 @@ export function createStateReader(
     };
     cache.syncContainers(
       new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])),
+      !onlyProjects,
     );
 
     const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
@@ -166,14 +174,15 @@ export function createStateReader(
     const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.getDetail(Id) === null);
     await forEachConcurrently(others, inspectConcurrency, loadDetail);
 
-    const portsWithoutListener = isLocal
-      ? await findPortsWithoutListener(
-          containers,
-          networks,
-          () => list<readonly ApiContainer[]>('/containers/json'),
-          isOnThisHost,
-        )
-      : new Map<string, readonly number[]>();
+    const portsWithoutListener =
+      isLocal && !onlyProjects
+        ? await findPortsWithoutListener(
+            containers,
+            networks,
+            () => list<readonly ApiContainer[]>('/containers/json'),
+            isOnThisHost,
+          )
+        : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
     for (const container of containers) {
       const inspected = fresh.get(container.Id);
@@ -192,6 +201,7 @@ export function createStateReader(
       engineId: engine.id,
       atMs,
       containers: observed,
+      ...(onlyProjects ? { onlyProjects } : {}),
       networks: observedNetworks,
       volumes: observedVolumes,
       images,

@@ -30,6 +30,19 @@ function formatUsers(users: readonly ObservedContainer[]): string {
   return `${names.slice(0, MAX_USERS_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
+const isRedefined = (declared: Desired['networks'][number], { configHash }: ObservedNetwork): boolean =>
+  configHash !== '' && declared.hash !== '' && !matchesResourceHash(declared, configHash);
+
+/** Whether a network of the project is no longer declared as it exists. Only then does a diff list its users. */
+export const mayRemoveNetwork = ({ project, networks }: Desired, index: ObservedIndex): boolean =>
+  (index.networks.get(project) ?? []).some((existing) => {
+    const declared = networks.filter(({ name }) => name === existing.name);
+    return (
+      declared.length === 0 ||
+      declared.some((network) => isRedefined(network, existing) || network.internal !== existing.internal)
+    );
+  });
+
 export function diffNetworks(
   desired: Desired,
   index: ObservedIndex,
@@ -61,7 +74,7 @@ export function diffNetworks(
       add('remove-network', 'network-duplicate', { name: other.name, id: other.id, detail: other.id.slice(0, 12) });
     if (best.project !== desired.project)
       add('refuse', 'network-unlabelled', { name: network.name, detail: 'remove it, or declare it as external' });
-    else if (best.configHash !== '' && network.hash !== '' && !matchesResourceHash(network, best.configHash)) {
+    else if (isRedefined(network, best)) {
       changed.add(network.name);
       // Compose stops the stack's containers before it finds out that the engine will not remove the network.
       const users = listExternalUsers(index, best, containers);

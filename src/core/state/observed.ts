@@ -112,6 +112,8 @@ export interface Observed {
   readonly engineId: string;
   readonly atMs: number;
   readonly containers: readonly ObservedContainer[];
+  /** Set if `containers` has only those of these projects. It then says nothing about any other container. */
+  readonly onlyProjects?: readonly string[];
   readonly networks: readonly ObservedNetwork[];
   readonly volumes: readonly ObservedVolume[];
   readonly images: readonly ObservedImage[];

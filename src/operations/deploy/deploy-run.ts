@@ -27,7 +27,7 @@ export interface DeployRun {
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly stacks: Map<string, EvaluatedStack>;
   /** Shares the workers among the stacks of this deploy. */
-  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquirePostHookWorker' | 'hasSuccessor' | 'releaseWorker'>;
+  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquirePostHookWorker' | 'releaseWorker'>;
   /**
    * The slots that the controller's deploys of single stacks share. A stack holds one while it changes the engine but
    * not while it settles, so that waiting never blocks another stack.
@@ -78,27 +78,8 @@ export async function getEvaluation(
   const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
   const { evaluator, observer } = run.ctx.forStack(planned.stack);
-  const evaluated = await evaluator.reevaluate(planned, await observer.observe([planned.resolved.desired.project]));
+  const evaluated = await evaluator.reevaluate(planned, await observer.observeStacks([planned.resolved.desired]));
   ctx.cache.set(key, evaluated);
-  return evaluated;
-}
-
-const MAX_SHARING_WAIT_MS = 1_000;
-
-/**
- * Like a fresh `getEvaluation`, but shares the observation that the node's next stack makes before it converges. Listing
- * all containers takes the engine longer the more it has.
- */
-export async function evaluateWithSuccessor(
-  run: DeployRun,
-  { cache, signal }: Pick<StepContext, 'cache' | 'signal'>,
-  stack: string,
-): Promise<EvaluatedStack> {
-  const planned = getPlanned(run, stack);
-  const { evaluator, observer } = run.ctx.forStack(planned.stack);
-  const index = await observer.observeWithNext([planned.resolved.desired.project], MAX_SHARING_WAIT_MS, signal);
-  const evaluated = await evaluator.reevaluate(planned, index);
-  cache.set(evaluationKey.at(stack), evaluated);
   return evaluated;
 }
 

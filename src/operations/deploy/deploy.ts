@@ -7,6 +7,7 @@ import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
@@ -15,13 +16,14 @@ import { JournalError } from '../../engine/journal.ts';
 import { multiplex, type Observer } from '../../engine/observer.ts';
 import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
-import { isInInventory, markInstalling } from '../../state/inventory.ts';
+import { filterByNode, isInInventory, markInstalling } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
+import { observeAllContainers } from '../nodes/all-containers.ts';
 import { findHandovers } from '../reconcile/handover.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
@@ -106,12 +108,11 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     ...(options.getNewest ? { getNewest: options.getNewest } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
     async uninstallPredecessors(evaluated, step) {
+      const outgoing = filterByNode(options.outgoing ?? [], getNodeName(evaluated.name));
+      if (outgoing.length === 0) return;
+      const index = await observeAllContainers(ctx.forStack(evaluated.stack).deps, evaluated.index);
       // Several stacks may take over from the same one, which must be uninstalled only once.
-      for (const { predecessor, resource: what } of findHandovers(
-        [evaluated],
-        evaluated.index,
-        options.outgoing ?? [],
-      )) {
+      for (const { predecessor, resource: what } of findHandovers([evaluated], index, outgoing)) {
         let removal = removing.get(predecessor.stack);
         if (!removal && isInInventory(deps, predecessor.stack)) {
           step.note(`uninstalling ${predecessor.stack}: it was removed from git and still uses ${what}`);

@@ -43,7 +43,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     const snapshot = await ctx.reader.read(applied.revision);
     const stack = snapshot.fleet.stacks.get(name);
     if (stack && areFilesWritten(deps, stack)) return;
-    const index = attempt?.touched ? await ctx.observer.observe([evaluated.resolved.desired.project]) : evaluated.index;
+    const index = attempt?.touched ? await ctx.observer.observeStacks([evaluated.resolved.desired]) : evaluated.index;
     const before = await ctx.evaluator.evaluateStack(name, snapshot, index);
     if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');

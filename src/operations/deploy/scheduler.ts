@@ -37,8 +37,6 @@ export class DeployScheduler {
   readonly #deployWorkers: WorkerPool;
   readonly #postHookWorkers: WorkerPool;
   readonly #releases = new Map<string, () => void>();
-  /** The nodes on which a stack is waiting for its turn. */
-  readonly #queuedNodes = new Set<string>();
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
@@ -50,14 +48,12 @@ export class DeployScheduler {
   readonly schedule: Schedule = async (targets, halted, work) => {
     const usedSlots = new Set<number>();
     const running: Promise<void>[] = [];
-    const admit = async ([node, stacks]: readonly [string, readonly string[]]): Promise<void> => {
+    const admit = async (stacks: readonly string[]): Promise<void> => {
       const inFlight = new Semaphore(Math.max(MAX_IN_FLIGHT, this.#concurrency));
       for (const stack of stacks) {
-        this.#queuedNodes.add(node);
         // These waits need no signal: `halted` ends the admission, and running stacks always return their workers.
         const leave = await inFlight.acquire();
         this.#releases.set(stack, await this.#deployWorkers(stack));
-        this.#queuedNodes.delete(node);
         if (halted()) return this.releaseWorker(stack);
         let slot = 0;
         while (usedSlots.has(slot)) slot++;
@@ -72,7 +68,7 @@ export class DeployScheduler {
         running.push(done);
       }
     };
-    await Promise.all([...Map.groupBy(targets, getNodeName)].map(admit));
+    await Promise.all([...Map.groupBy(targets, getNodeName).values()].map(admit));
     await Promise.allSettled(running);
     await Promise.all(running);
   };
@@ -84,11 +80,6 @@ export class DeployScheduler {
   async acquirePostHookWorker(stack: string, signal: AbortSignal): Promise<void> {
     this.releaseWorker(stack);
     this.#releases.set(stack, await this.#postHookWorkers(stack, signal));
-  }
-
-  /** Whether another stack of the same node is waiting to start. */
-  hasSuccessor(stack: string): boolean {
-    return this.#queuedNodes.has(getNodeName(stack));
   }
 
   releaseWorker(stack: string): void {

@@ -50,7 +50,7 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
       if (planHeal(run, sampled, converging) === null) continue;
       // A sample has the networks and images of the step's start, which is not enough to act on.
-      const current = await evaluator.reevaluate(latest, await observer.observe([latest.resolved.desired.project]));
+      const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
       const heal = ended.aborted ? null : planHeal(run, current, converging);
       if (heal) await applyHeal(run, heal, ctx, ended);
     } catch (error) {

@@ -52,7 +52,7 @@ export async function buildServices(
         signal,
         note: (line) => ctx.note(line),
       });
-      recordBuiltImages(deps, name, images, await observer.observe('known'));
+      recordBuiltImages(deps, name, images, await observer.observeStacks([desired], 'known'));
     }
   } finally {
     await scratch.dispose();

@@ -65,7 +65,7 @@ export async function advanceTags(
   signal: AbortSignal,
 ): Promise<void> {
   if (images.isRollback || !applied || !hasImageUpdates(images)) return;
-  const index = await observer.observe('known');
+  const index = await observer.observeStacks([applied.desired], 'known');
   const deployed = readAppliedImages(applied, index);
   for (const [service, pin] of Object.entries(images.updates)) {
     const tagged = findObservedImage(index, pin.reference)?.id;

@@ -1,35 +1,45 @@
 // Merges concurrent observations of the engine into one. A caller never gets an observation that started before its
-// call.
+// call. The engine takes long to list all containers, so work on single stacks asks for their projects only.
 
 import { indexObserved, type ObservedIndex, replaceProject } from '../../core/diff/observed-index.ts';
+import { joinsOtherContainers } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault, indexSwarmOnly } from '../../core/diff/partial-observation.ts';
 import { shareUnchanged } from '../../core/diff/share-observed.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import type { Observed } from '../../core/state/observed.ts';
 import type { Placement } from '../../core/state/placement.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { ContainerEngine } from '../../ports/container-engine.ts';
+import type { ContainerEngine, ObserveOptions } from '../../ports/container-engine.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { SwarmObserver } from './swarm-observer.ts';
 
 /** A list holds project names or stack IDs. */
 export type InspectScope = 'known' | 'all' | readonly string[];
 
+/** Each project takes a call, and costs the engine about a tenth of a list of all containers. */
+const MAX_SINGLE_PROJECTS = 8;
+
+/** What the callers of one observation have asked for. */
+interface Request {
+  inspect: Set<string> | 'all' | 'known';
+  /** Null if a caller needs all containers. */
+  projects: Set<string> | null;
+}
+
 export class EngineObserver {
   /** Whether the node has a declared or deployed Swarm stack. */
   readonly usesSwarm: () => boolean;
-  /** The newest observation, for a caller whose work was ruled out before it got one of its own. */
+  /** The newest observation of all containers, for a caller whose work was ruled out before it got one of its own. */
   latest: ObservedIndex | null = null;
   readonly #engine: ContainerEngine;
   readonly #clock: Clock;
   readonly #swarm: SwarmObserver;
   /** The observation that has not started yet. Later callers join it. */
-  #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
-  /** Each of these joins the next observation that anyone requests. */
-  readonly #waiting = new Set<() => void>();
+  #next: { readonly promise: Promise<ObservedIndex>; readonly request: Request } | null = null;
   #last: Observed | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
@@ -46,37 +56,16 @@ export class EngineObserver {
   }
 
   observe(inspect: InspectScope): Promise<ObservedIndex> {
-    if (this.#next) {
-      this.#next.inspect = mergeScopes(this.#next.inspect, inspect);
-      return this.#next.promise;
-    }
-    const request: { inspect: Set<string> | 'all' | 'known' } = { inspect: mergeScopes('known', inspect) };
-    const promise = this.#running.then(async () => {
-      this.#next = null;
-      const wanted = request.inspect;
-      this.latest = await this.#observeBoth(wanted instanceof Set ? [...wanted] : wanted);
-      return this.latest;
-    });
-    this.#next = Object.assign(request, { promise });
-    this.#running = promise.catch(() => {});
-    for (const join of this.#waiting) join();
-    return promise;
+    return this.#join(inspect, null);
   }
 
-  /** Like `observe`, but waits up to `maxWaitMs` to share another caller's observation. */
-  observeWithNext(inspect: InspectScope, maxWaitMs: number, signal: AbortSignal): Promise<ObservedIndex> {
-    return new Promise((resolve, reject) => {
-      const joined = new AbortController();
-      const join = (): void => {
-        if (!this.#waiting.delete(join)) return;
-        joined.abort();
-        resolve(this.observe(inspect));
-      };
-      this.#waiting.add(join);
-      this.#clock.sleep(maxWaitMs, AbortSignal.any([signal, joined.signal])).then(join, (error: unknown) => {
-        if (this.#waiting.delete(join)) reject(error);
-      });
-    });
+  /**
+   * Like `observe`, but the result may lack the containers of other projects. The evaluator reads those itself when it
+   * needs them.
+   */
+  observeStacks(stacks: readonly Desired[], inspect?: InspectScope): Promise<ObservedIndex> {
+    const projects = stacks.map(({ project }) => project);
+    return this.#join(inspect ?? projects, stacks.some(joinsOtherContainers) ? null : projects);
   }
 
   /**
@@ -103,12 +92,31 @@ export class EngineObserver {
     return { ...index, observed: { ...observed, ...(await this.#swarm.tryObserve()) } };
   }
 
-  async #observeBoth(inspect: InspectScope): Promise<ObservedIndex> {
+  #join(inspect: InspectScope, projects: readonly string[] | null): Promise<ObservedIndex> {
+    if (!this.#next) {
+      const request: Request = { inspect: 'known', projects: new Set() };
+      const promise = this.#running.then(async () => {
+        this.#next = null;
+        const index = await this.#observeBoth(toOptions(request));
+        if (!index.observed.onlyProjects) this.latest = index;
+        return index;
+      });
+      this.#next = { promise, request };
+      this.#running = promise.catch(() => {});
+    }
+    const { promise, request } = this.#next;
+    request.inspect = mergeScopes(request.inspect, inspect);
+    for (const project of projects ?? []) request.projects?.add(project);
+    if (!projects || (request.projects?.size ?? 0) > MAX_SINGLE_PROJECTS) request.projects = null;
+    return promise;
+  }
+
+  async #observeBoth(options: ObserveOptions): Promise<ObservedIndex> {
     const cluster = this.usesSwarm() ? this.#swarm.tryObserve() : null;
     try {
-      const current = await this.#engine.observe({ inspect });
+      const current = await this.#engine.observe(options);
       const observed = this.#last ? shareUnchanged(this.#last, current) : current;
-      this.#last = observed;
+      this.#last = observed.onlyProjects ? { ...observed, containers: this.#last?.containers ?? [] } : observed;
       return indexObserved({ ...observed, ...(await cluster) });
     } catch (error) {
       const isOutage = error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
@@ -120,6 +128,11 @@ export class EngineObserver {
     }
   }
 }
+
+const toOptions = ({ inspect, projects }: Request): ObserveOptions => ({
+  inspect: inspect instanceof Set ? [...inspect] : inspect,
+  ...(projects ? { onlyProjects: [...projects] } : {}),
+});
 
 function mergeScopes(before: Set<string> | 'all' | 'known', more: InspectScope): Set<string> | 'all' | 'known' {
   if (before === 'all' || more === 'all') return 'all';

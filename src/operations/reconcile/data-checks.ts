@@ -4,6 +4,7 @@ import { asFault, type Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
+import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
@@ -69,7 +70,7 @@ export async function findDataFault(
     ...stack,
     desired: resolved.desired,
     readModel: resolved.modelText,
-    observe: async () => stack.index,
+    observe: () => observeAllContainers(deps, stack.index),
   };
   const checks = {
     hostAccess: () => !isInSync && findIndirectAccess(deps, planned).catch((error) => asFault(error, 'FILES_FAILED')),

@@ -3,6 +3,7 @@
 import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { joinsOtherContainers, lacksContainersForDiff } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { isSameReference } from '../../core/images/pins.ts';
@@ -28,7 +29,12 @@ import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.t
 import { listLostSources } from '../mounted-files/lost-sources.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
-import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../resolve/evaluated-stack.ts';
+import {
+  type EvaluatedStack,
+  getEvaluatedStack,
+  listChangedStacks,
+  type StackEvaluation,
+} from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { Resolver } from '../resolve/resolver.ts';
@@ -44,6 +50,7 @@ import { checkAllStorage, findDataFault } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
 import { type FleetAccess, findNodeHandovers } from './node-handover.ts';
+import { holdsAllClaims } from './port-and-name-claims.ts';
 import {
   filterOutgoing,
   findClaimConflicts,
@@ -76,7 +83,7 @@ export class StackEvaluator {
 
   /**
    * Evaluates the named stacks of this node against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
-   * or names.
+   * or names. An observation of single projects is replaced by one of the whole node if other containers matter.
    */
   async evaluate(
     names: readonly string[],
@@ -102,6 +109,11 @@ export class StackEvaluator {
       if (evaluated.some((result) => result.kind === 'refused' && isOutageCode(result.fault.code))) break;
     }
     const rest = await evaluateAll(names.slice(results.length));
+    const { onlyProjects } = index.observed;
+    if (onlyProjects && this.#needsAllContainers([...results, ...rest], snapshot, outgoing)) {
+      const whole = await this.#node.observer.observe([...onlyProjects, ...names]);
+      return this.evaluate(names, snapshot, whole, fleetOutgoing, isAbsent, imageOptions, slice);
+    }
     const startsEmpty = fleetOutgoing.startsEmpty ?? [];
     const { evaluations, storageFaults } = await checkAllStorage(
       this.#deps,
@@ -151,6 +163,28 @@ export class StackEvaluator {
       return fault
         ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
         : evaluation;
+    });
+  }
+
+  /** Whether the checks across stacks depend on the containers of other projects. */
+  #needsAllContainers(
+    results: readonly StackEvaluation[],
+    { fleet }: FleetSnapshot,
+    outgoing: OutgoingStacks,
+  ): boolean {
+    // A pruned stack may hand its ports and names over.
+    if (outgoing.pruned.length > 0) return true;
+    return results.some((result) => {
+      const evaluated = getEvaluatedStack(result);
+      if (!evaluated) return false;
+      const { index, applied, resolved } = evaluated;
+      // The diff itself needed them.
+      if (!index.observed.onlyProjects) return true;
+      // A new stack may already run under another name or runtime.
+      if (applied === null) return true;
+      if (!holdsAllClaims(resolved.desired, index)) return true;
+      // The order of the stacks depends on whether the containers that they join exist.
+      return mayDependOnOthers(resolved.desired, index) && this.listKnownProjects(fleet).some(joinsOtherContainers);
     });
   }
 
@@ -296,7 +330,7 @@ export class StackEvaluator {
   async keepBuilds(evaluated: EvaluatedStack, images: readonly string[], signal: AbortSignal): Promise<EvaluatedStack> {
     const { stack, snapshot } = evaluated;
     const resolved = await this.#resolver.resolve(stack, snapshot, signal);
-    const index = await this.#node.observer.observe([resolved.desired.project]);
+    const index = await this.#node.observer.observeStacks([resolved.desired]);
     const deployed = Object.entries(selectStackImages(this.#deps, stack, resolved.desired, index, {}).pins);
     const kept = deployed.filter(([, { reference }]) => images.some((image) => isSameReference(image, reference)));
     const selection = { ...evaluated.images, pins: { ...evaluated.images.pins, ...Object.fromEntries(kept) } };
@@ -318,6 +352,8 @@ export class StackEvaluator {
     const index = assumeEmptyEngine(observation);
     const { store, state } = this.#deps;
     const { desired } = resolved;
+    if (lacksContainersForDiff(desired, index))
+      return this.#compare(stack, snapshot, resolved, selection, await this.#node.observer.observe([desired.project]));
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
     const images = dropRecordedUpdates(selection, applied);

@@ -4,5 +4,5 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 export async function observeAgain(ctx: OperationContext, evaluated: EvaluatedStack): Promise<EvaluatedStack> {
   const { evaluator, observer } = ctx.forStack(evaluated.name);
-  return evaluator.reevaluate(evaluated, await observer.observe('known'));
+  return evaluator.reevaluate(evaluated, await observer.observeStacks([evaluated.resolved.desired], 'known'));
 }

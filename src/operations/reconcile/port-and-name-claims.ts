@@ -78,3 +78,19 @@ export const listDeclaredNames = ({
   services.flatMap(({ replicas, containerName, name }) =>
     replicas > 0 && containerName !== null ? [{ name: containerName, service: name }] : [],
   );
+
+/** Whether the stack's own containers have every port and name that it declares, so that no other container can. */
+export function holdsAllClaims(desired: Desired, index: ObservedIndex): boolean {
+  const own = index.containers.get(desired.project) ?? [];
+  const bound = own.flatMap(({ state, ports }) => (state === 'running' ? ports : []));
+  const isBound = (port: Port, address: string): boolean =>
+    bound
+      .filter((other) => formatPort(other) === formatPort(port))
+      .some(({ hostIp }) => hostIp === address || coversAddress(hostIp, address));
+  return (
+    listDeclaredNames(desired).every(({ name }) => own.some((container) => container.name === name)) &&
+    listDeclaredPorts(desired).every(({ port }) =>
+      (port.hostIp === '' ? ['0.0.0.0', '::'] : [port.hostIp]).every((address) => isBound(port, address)),
+    )
+  );
+}

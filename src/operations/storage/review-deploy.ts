@@ -27,6 +27,7 @@ import { listModelUses, type Use } from '../../core/storage/uses.ts';
 import { getHostname, listConstraints, listEligibleNodes } from '../../core/swarm/constraints.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type DataFinding, inspectFindings } from './check-storage.ts';
 import { createLocator, observeWorkers } from './swarm-nodes.ts';
@@ -103,7 +104,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
     before,
     after,
     // A takeover must keep even a mount that another project shares.
-    others: applied === null ? [] : listOtherUses(desired, index),
+    others: applied === null ? [] : listOtherUses(desired, await observeAllContainers(deps, index)),
     locate: createLocator(deps, index),
     isRelevant,
     findTracked: (finding) =>

@@ -19,6 +19,7 @@ import type { Use } from '../../core/storage/uses.ts';
 import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkStorage, type DataFinding } from './check-storage.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
@@ -94,7 +95,10 @@ export async function reviewRunningStack(
     JSON.stringify([record.uses, record.leftBehind, record.allowsDeletion]);
   if (isUnchanged(toRecord([])) || isRestoring(deps, evaluated)) return undefined;
   const dropped = absent.filter((use) => !idle.includes(use));
-  const others = dropped.length + record.leftBehind.length > 0 ? listOtherUses(desired, index) : [];
+  const others =
+    dropped.length + record.leftBehind.length > 0
+      ? listOtherUses(desired, await observeAllContainers(deps, index))
+      : [];
   const findings = await checkStorage({
     stack: name,
     before: [...uses, ...dropped],

@@ -114,13 +114,14 @@ it('leaves no trace of the stacks that had no worker when the apply was stopped'
     expect([getRun(name), sim.deps.store.attempt(name), sim.deps.store.written(name)]).toEqual([undefined, null, {}]);
 });
 
-it('resolves each stack once, and lists all containers only before and after its converge', async () => {
+it('resolves each stack once, and lists all containers only to plan and to conclude', async () => {
   declare(listNames(20));
   const resolve = vi.spyOn(sim.deps.engine, 'resolve');
   const observe = vi.spyOn(sim.deps.engine, 'observe');
   expect(await apply()).toBe(0);
   expect(resolve).toHaveBeenCalledTimes(20);
-  expect(observe.mock.calls.length).toBeLessThanOrEqual(2 * 20 + 3);
+  expect(observe.mock.calls.length).toBeLessThanOrEqual(2 * 20 + 2);
+  expect(observe.mock.calls.filter(([{ onlyProjects }]) => !onlyProjects)).toHaveLength(2);
 });
 
 const flush = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -161,48 +162,4 @@ it('limits the post hooks that run at once', async () => {
   scheduler.releaseWorker('a');
   await flush();
   expect(acquired).toHaveBeenCalled();
-});
-
-it('waits to share an observation only while another stack is queued', async () => {
-  declare(listNames(20));
-  slowDownUp([sim.deps.engine]);
-  const shared = vi.spyOn(EngineObserver.prototype, 'observeWithNext');
-  expect(await apply()).toBe(0);
-  expect(shared).toHaveBeenCalledTimes(20 - sim.deps.settings.concurrency);
-  shared.mockRestore();
-});
-
-function createObserver() {
-  const observe = vi.fn(async () => ({ engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] }));
-  const timeout = Promise.withResolvers();
-  const sleep = (_ms, signal) => {
-    signal.addEventListener('abort', () => timeout.reject(signal.reason));
-    return timeout.promise;
-  };
-  return { observe, timeout, observer: new EngineObserver({ engine: { observe }, clock: { sleep } }, () => false) };
-}
-
-it('joins the next observation, with the scopes of both callers', async () => {
-  const { observer, observe } = createObserver();
-  const waiting = observer.observeWithNext(['a'], 1_000, new AbortController().signal);
-  await flush();
-  expect(observe).not.toHaveBeenCalled();
-  expect(await observer.observe(['b'])).toBe(await waiting);
-  expect(observe.mock.calls).toEqual([[{ inspect: ['b', 'a'] }]]);
-});
-
-it('observes alone once the wait is over, and not at all when it is cancelled', async () => {
-  const alone = createObserver();
-  const waiting = alone.observer.observeWithNext(['a'], 1_000, new AbortController().signal);
-  alone.timeout.resolve();
-  await waiting;
-  expect(alone.observe.mock.calls).toEqual([[{ inspect: ['a'] }]]);
-
-  const { observer, observe } = createObserver();
-  const cancel = new AbortController();
-  const cancelled = observer.observeWithNext(['a'], 1_000, cancel.signal);
-  cancel.abort(new Error('cancelled'));
-  await expect(cancelled).rejects.toThrow('cancelled');
-  await observer.observe(['b']);
-  expect(observe.mock.calls).toEqual([[{ inspect: ['b'] }]]);
 });

@@ -223,9 +223,12 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
     observe: (options) =>
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);
-        const all = [...engine.containers.values()];
+        const { onlyProjects } = options;
         const getProject = (container: SimContainer) => container.spec.labels[composeLabel.project] ?? '';
-        memory.syncContainers(new Map(all.map((container) => [container.id, getProject(container)])));
+        const all = [...engine.containers.values()].filter(
+          (found) => onlyProjects?.includes(getProject(found)) ?? true,
+        );
+        memory.syncContainers(new Map(all.map((container) => [container.id, getProject(container)])), !onlyProjects);
         const shared = new Set(
           all
             .filter((container) => wanted?.has(getProject(container)))
@@ -234,6 +237,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         return {
           engineId: engine.id,
           atMs: clock.nowMs(),
+          ...(onlyProjects ? { onlyProjects } : {}),
           containers: all.map((container) => {
             let detail: ContainerDetail | null = memory.getDetail(container.id);
             if (

@@ -11,7 +11,7 @@ import type { Step } from '../../../engine/step.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
-import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
 
 /**
@@ -60,12 +60,9 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         run.worker?.acquire(signal),
       );
       try {
-        let hasSuccessor = false;
         for (let round = 1; ; round++) {
           const fresh = round > 1 || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack));
-          const evaluated = await (hasSuccessor
-            ? evaluateWithSuccessor(run, ctx, payload.stack)
-            : getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack));
+          const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack);
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0) break;
@@ -84,7 +81,6 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
               { ...evaluated, diff: { ...evaluated.diff, changes } },
               { ...ctx, newer: trackNewerCommit(run, evaluated, ctx) },
             );
-          hasSuccessor = round === 1 && run.scheduler.hasSuccessor(payload.stack);
           // What follows only verifies the result and makes small repairs, so the next stack can start.
           run.scheduler.releaseWorker(payload.stack);
           state.stack.editedFiles.delete(payload.stack);

@@ -20,12 +20,11 @@ async function checkImages(
   stack: string,
 ): Promise<{ evaluated: EvaluatedStack; needs: RequiredImages }> {
   const evaluated = await getEvaluation(run, ctx, stack);
-  const index = ctx.fresh ? await run.ctx.forStack(evaluated.stack).observer.observe('known') : evaluated.index;
   return {
     evaluated,
     needs: run.ctx
       .runtimeFor(evaluated.stack)
-      .listRequiredImages({ ...evaluated, index }, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
+      .listRequiredImages(evaluated, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
   };
 }
 

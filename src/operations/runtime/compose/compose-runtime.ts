@@ -61,7 +61,7 @@ export class ComposeRuntime implements StackRuntime {
     const { changes } = stack.diff;
     if (!changes.some(({ repair }) => repair === 'update')) return;
     const { desired } = stack.resolved;
-    const containers = listProjectContainers(await this.#observer.observe([desired.project]), desired.project);
+    const containers = listProjectContainers(await this.observeHealth(stack), desired.project);
     recordDroppedLimits(this.#deps.state, desired, changes, containers);
   }
 
@@ -113,7 +113,7 @@ export class ComposeRuntime implements StackRuntime {
     const { engine } = this.#deps;
     const { project, projectDir, services } = stack.resolved.desired;
     // Observe again, because a pre hook may have changed the replica count since the stack was evaluated.
-    const index = await this.#observer.observe([stack.name]);
+    const index = await this.observeHealth(stack);
     const run = new ConvergeRun(this.#deps, this.#observer, stack, { signal, note: () => {} });
     for (const [service, after] of replicas) {
       signal.throwIfAborted();

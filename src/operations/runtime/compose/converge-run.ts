@@ -69,7 +69,10 @@ export class ConvergeRun {
 
   async observeContainers(): Promise<readonly ObservedContainer[]> {
     const { project } = this.desired;
-    const containers = listProjectContainers(await this.#observer.observe([project]), project);
+    const containers = listProjectContainers(
+      await this.#observer.refreshProject(this.evaluated.index, project),
+      project,
+    );
     return containers.filter(({ configHash }) => configHash !== '');
   }
 

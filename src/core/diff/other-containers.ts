@@ -1,0 +1,16 @@
+// Tells whether a stack's diff depends on containers outside its project.
+import type { Desired } from '../state/desired.ts';
+import { mayRemoveNetwork } from './networks.ts';
+import type { ObservedIndex } from './observed-index.ts';
+import { listJoinedContainers } from './shared-mounts.ts';
+
+/** The tasks of a Swarm stack belong to no project. */
+export const joinsOtherContainers = ({ swarm, services }: Desired): boolean =>
+  Boolean(swarm) || services.some((service) => listJoinedContainers(service).length > 0);
+
+/** Whether the observation lacks containers that could alter the changes of the stack's diff. */
+export function lacksContainersForDiff(desired: Desired, index: ObservedIndex): boolean {
+  const { onlyProjects } = index.observed;
+  if (!onlyProjects) return false;
+  return !onlyProjects.includes(desired.project) || joinsOtherContainers(desired) || mayRemoveNetwork(desired, index);
+}
