@@ -1,8 +1,10 @@
 // Runs a controller with its HTTP server for `dashboard.ts`, and times reconcile passes when that asks for it.
 // Only the engine is simulated.
 //   node bench/dashboard-controller.ts REPOSITORY STATE-DIRECTORY, with an IPC channel and WINDLASS_API_TOKEN
+
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readSmallFile } from '../src/adapters/files/small-file.ts';
 import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
@@ -43,6 +45,7 @@ const notReady = names.find((name) => formatState(deps.store.conditions(name)) !
 if (notReady !== undefined) throw new Error(`${notReady} is not ready`);
 const token = { setting: 'WINDLASS_API_TOKEN', value: process.env['WINDLASS_API_TOKEN'] ?? '' };
 const { url } = await startServer({
+  readFile: readSmallFile,
   app: new App(deps),
   settings: { listen: { host: '127.0.0.1', port: 0 }, tokens: [{ name: 'bench', role: 'read-only', source: token }] },
   dashboardDirectory: join(import.meta.dirname, '../dist/dashboard'),

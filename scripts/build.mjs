@@ -17,8 +17,10 @@ const isPrepare = process.argv.includes('--prepare');
 
 // The shell runs these lines; JavaScript reads each as a string and a comment. Node.js 20 cannot replace its own
 // process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL. Starting Node.js
-// only to find the packaged one takes 40 ms, so the shell first tries its usual place.
+// only to find the packaged one takes 40 ms, so the shell first tries its usual place. A call to a hung disk keeps
+// its thread, so the pool gets more than four, which is certain to work only before Node.js starts.
 const LAUNCHER = `#!/bin/sh
+':' //; export UV_THREADPOOL_SIZE=\${UV_THREADPOOL_SIZE:-16}
 ':' //; case $(node --version) in v2[4-9].* | v[3-9]?.*) exec node "$0" "$@" ;; esac
 ':' //; self=$(readlink -f "$0") || exit
 ':' //; case $(uname -sm) in 'Linux x86_64') arch=x64 ;; 'Linux aarch64') arch=arm64 ;; *) arch= ;; esac

@@ -10,7 +10,10 @@ process.on('warning', (warning) => {
 
 /** The process exits this long after a forced shutdown, even if some work has not stopped. */
 const GRACE_MS = 5_000;
-/** The process exits this long after its controller has stopped. Work abandoned on a silent node would retry for minutes. */
+/**
+ * The process exits this long after its controller has stopped, or its command has ended. Work that was abandoned on a
+ * silent node would retry for minutes, and a call to a hung disk may never return.
+ */
 const LINGER_MS = 2_000;
 
 const argv = process.argv.slice(2);
@@ -38,11 +41,11 @@ async function main(): Promise<number> {
   let checksPaths = false;
   let isController = false;
   const forceShutdown = (): void => {
-    setTimeout(() => process.exit(1), GRACE_MS).unref();
+    setTimeout(() => exit(1), GRACE_MS).unref();
     abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   };
   const onSignal = (): void => {
-    if (abort.signal.aborted) process.exit(1);
+    if (abort.signal.aborted) exit(1);
     if (drains && !stop.signal.aborted)
       io.log('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
     else if (drains) io.log('exiting now; run the same command again to continue');
@@ -83,7 +86,22 @@ async function main(): Promise<number> {
   });
   process.off('SIGINT', onSignal);
   process.off('SIGTERM', onSignal);
-  // The empty write waits for the output that is still buffered.
-  if (isController) setTimeout(() => process.stdout.write('', () => process.exit(code)), LINGER_MS).unref();
+  setTimeout(() => {
+    // The empty write waits for the output that is still buffered.
+    if (isController || isWaitingForDisk()) process.stdout.write('', () => exit(code));
+  }, LINGER_MS).unref();
   return code;
+}
+
+function isWaitingForDisk(): boolean {
+  return process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
+}
+
+/** Node.js waits for its threads when it exits, also for one that a disk never answers. Replacing the program ends them. */
+function exit(code: number): never {
+  if (isWaitingForDisk())
+    process.once('exit', () =>
+      process.execve?.(process.execPath, [process.execPath, '-e', `process.exit(${code})`], {}),
+    );
+  process.exit(code);
 }

@@ -1,5 +1,5 @@
 // Checks the architecture rules on the source: import directions, a pure core, and where processes may be started.
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import fs, { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { FAULTS } from '../src/core/fault.ts';
@@ -84,6 +84,52 @@ const CONFINED: Record<string, readonly string[]> = {
   ssh2: ['adapters/archive'],
   'node:sqlite': ['adapters/sqlite', 'adapters/vault', 'adapters/archive'],
   'node:child_process': ['adapters/process'],
+};
+
+/**
+ * Where synchronous file calls are allowed. On a hung disk one would stop the whole controller, so every other path is
+ * read through adapters/files/disk-calls.ts.
+ */
+const SYNCHRONOUS_FILE_CALLS = {
+  'in the state directory, or on its disk': [
+    'adapters/files/file-drift.ts',
+    'adapters/files/folder-entries.ts',
+    'adapters/files/fsync-directory.ts',
+    'adapters/files/private-file.ts',
+    'adapters/files/scratch-folders.ts',
+    'adapters/files/tree-reader.ts',
+    'adapters/git/objects/',
+    'adapters/restic/cleanup-records.ts',
+    'adapters/sqlite/',
+    'adapters/vault/embedded.ts',
+    'bootstrap/installation.ts',
+  ],
+  "in /proc, the system's programs and its temporary folder": [
+    'adapters/docker/compose/commands.ts',
+    'adapters/docker/exec.ts',
+    'adapters/docker/helper/image-archive.ts',
+    'adapters/docker/shared-paths.ts',
+    'adapters/docker/ssh/',
+    'adapters/files/open-folder.ts',
+    'adapters/process/identity.ts',
+    'adapters/process/run.ts',
+  ],
+  'while the program starts': [
+    'adapters/docker/api/endpoint.ts',
+    'bootstrap/dependencies.ts',
+    'bootstrap/open-app.ts',
+    'bootstrap/package-files.ts',
+    'bootstrap/settings/',
+    'bootstrap/source.ts',
+    'server/listen.ts',
+  ],
+  "outside the controller's process": [
+    'adapters/docker/compose/credential-relay.ts',
+    'adapters/git/clone/',
+    'adapters/payload/archived-files.ts',
+    'bootstrap/new-host/',
+    'cli/commands/fleet/init.ts',
+  ],
 };
 
 /** Entry points, which need no importer. */
@@ -228,6 +274,20 @@ describe('source layout', () => {
         });
     }
     expect(violations).toEqual([]);
+  });
+
+  it('keeps synchronous file calls away from disks that may hang', () => {
+    const pattern = new RegExp(
+      `\\b(${Object.keys(fs)
+        .filter((name) => name.endsWith('Sync'))
+        .join('|')})\\b`,
+    );
+    const allowed = Object.values(SYNCHRONOUS_FILE_CALLS).flat();
+    const users = FILES.filter((file) => pattern.test(TEXTS.get(file)!.replace(/^\s*(\/\/|\*|\/\*).*/gm, ''))).map(
+      inSrc,
+    );
+    expect(users.filter((file) => !allowed.some((start) => file.startsWith(start)))).toEqual([]);
+    expect(allowed.filter((start) => !users.some((file) => file.startsWith(start)))).toEqual([]);
   });
 
   it('starts programs in adapters/process only, and never through a shell', () => {

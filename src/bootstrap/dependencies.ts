@@ -1,11 +1,12 @@
 // The composition root: creates the adapters and assembles them into the dependencies of all operations.
 
-import { mkdirSync, readFileSync, statSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { openSigningKey } from '../adapters/archive/signing.ts';
 import { RealClock } from '../adapters/clock/real-clock.ts';
 import { cleanScratchPeriodically } from '../adapters/files/scratch-folders.ts';
+import { readSmallBytes } from '../adapters/files/small-file.ts';
 import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
 import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
 import { createStatusWriter } from '../adapters/git/status/status-writer.ts';
@@ -199,22 +200,16 @@ const MAX_TRUST_FILE_BYTES = 16 * 1024 * 1024;
 function createTrustConfig(options: TrustOptions, ledger: TrustConfig['ledger']): TrustConfig {
   const { deploy, anchor, allowedSignersFile, keyringFile, revokedFile } = options;
   // An unreadable file becomes null, which fails all verification. It must never count as empty.
-  const read = (file: string): Uint8Array | null => {
-    try {
-      const stats = statSync(file);
-      return stats.isFile() && stats.size <= MAX_TRUST_FILE_BYTES ? readFileSync(file) : null;
-    } catch {
-      return null;
-    }
-  };
+  const read = (file: string): Promise<Uint8Array | null> =>
+    readSmallBytes(file, MAX_TRUST_FILE_BYTES, (reason) => new Error(reason)).catch(() => null);
   return {
     deploy,
     anchor,
     ledger,
     files: async () => ({
-      ...(allowedSignersFile ? { allowedSigners: decodeText(read(allowedSignersFile)) } : {}),
-      ...(keyringFile ? { keyring: read(keyringFile) } : {}),
-      ...(revokedFile ? { revoked: read(revokedFile) } : {}),
+      ...(allowedSignersFile ? { allowedSigners: decodeText(await read(allowedSignersFile)) } : {}),
+      ...(keyringFile ? { keyring: await read(keyringFile) } : {}),
+      ...(revokedFile ? { revoked: await read(revokedFile) } : {}),
     }),
   };
 }

@@ -1,9 +1,12 @@
 // Gives the controller's own backup access to its settings, keys, databases and stores. Nothing is opened until it is used.
+
 import { existsSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { createBackupSeal } from '../adapters/archive/backup-seal.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, SIGNING_KEY_FILE, type SigningKey } from '../adapters/archive/signing.ts';
+import { pathExists, readFromDisk } from '../adapters/files/disk-calls.ts';
 import { replacePrivateFile } from '../adapters/files/private-file.ts';
 import { markFiles, readFiles } from '../adapters/files/saved-files.ts';
 import { type Database, openDatabase } from '../adapters/sqlite/database.ts';
@@ -59,7 +62,9 @@ export function openInstallation(
     seal: createBackupSeal(getSigningKey, tools.identity),
     async readSettings() {
       try {
-        const text = settingsFile ? readFileSync(settingsFile.path, 'utf8') : settings.text;
+        const text = settingsFile
+          ? await readFromDisk(settingsFile.path, () => readFile(settingsFile.path, 'utf8'))
+          : settings.text;
         if (text !== settings.text) settings = { text, config: await parseConfigText('windlass.yaml', text) };
       } catch {
         // Someone may be editing the file, and the controller still runs with the earlier settings.
@@ -85,7 +90,7 @@ export function openInstallation(
     },
     markFiles,
     readFiles,
-    exists: async (path) => existsSync(path),
+    exists: (path) => pathExists(path),
     openPlaces(controller) {
       const opened = places.get(controller) ?? openBackupPlaces(controller, stateDir, archives, tools);
       places.set(controller, opened);

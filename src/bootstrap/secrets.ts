@@ -104,10 +104,10 @@ function openEmbeddedVault(input: EmbeddedVaultInput): OpenVault {
 }
 
 function openExternalVault(options: Extract<DependencyOptions['vault'], { kind: 'openbao' }>, clock: Clock): OpenVault {
-  const token = (): string => readToken(options.tokenFile, process.env['WINDLASS_VAULT_TOKEN']);
+  const token = (): Promise<string> => readToken(options.tokenFile, process.env['WINDLASS_VAULT_TOKEN']);
   const renewal = createTokenRenewal({ ...options, redactor, token }, clock);
   // Renewal starts with the first request, so a command that needs no secret never contacts the vault.
-  const useToken = (): string => {
+  const useToken = (): Promise<string> => {
     void renewal.start();
     return token();
   };

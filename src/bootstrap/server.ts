@@ -1,4 +1,5 @@
 // Starts the HTTP server if the settings turn it on. Its libraries are loaded only then.
+import { readSmallFile } from '../adapters/files/small-file.ts';
 import type { App } from '../app/app.ts';
 import { type Flags, type ServerHandle, type ServerLifetime, textFlag } from '../cli/command.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
@@ -32,6 +33,7 @@ export async function startConfiguredServer(
     version,
     redact,
     hide,
+    readFile: readSmallFile,
     dashboardDirectory: findDashboardDirectory(),
   });
 }

@@ -247,7 +247,7 @@ export class Controller {
     if (notifier) this.#loops.push(notifier.watch());
     await this.#startRecovery();
     const { pollMs, schedule } = this.#options;
-    const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
+    const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? await findGitDirectory(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.#refresh('push')));
     const signal = this.#stop.signal;
     const pullRequests = await this.#createPullRequestReporter();

@@ -90,6 +90,10 @@ export const FAULTS = {
     help: 'to use data where it is, make the old checkout the overlay, or mount it by its absolute path; to move it, run `docker compose stop` in the old folder first; to start without it, run `docker compose down` there. For lost settings, run `windlass stack save-values STACK` or `windlass apply STACK --accept-loss`',
   },
   HOST_FILE_UNREADABLE: { retry: 'retry', help: 'check that the user who runs Windlass may read the path' },
+  DISK_TIMEOUT: {
+    retry: 'retry',
+    help: 'check the disk or network share that holds the path; Windlass reads it again when it answers',
+  },
   NOT_PREVIEWED: { retry: 'manual', help: 'review the change itself; its plan is known only after the merge' },
   HOST_FILE_REFUSED: {
     retry: 'manual',

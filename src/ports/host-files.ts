@@ -36,7 +36,7 @@ export interface StatOptions {
   readonly isControllers?: boolean;
 }
 
-/** Paths are absolute. Every method throws HOST_FILE_UNREADABLE, or the engine's error, when it cannot find the answer. */
+/** Paths are absolute. A method that cannot find the answer throws HOST_FILE_UNREADABLE, DISK_TIMEOUT or the engine's error. */
 export interface HostPaths {
   /** Follows links. Null means only that the path does not exist. */
   stat(path: string, options?: StatOptions): Promise<HostFileStat | null>;

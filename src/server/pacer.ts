@@ -25,13 +25,14 @@ export class Pacer {
 
   /**
    * Resolves in a turn of the event loop that no other caller shares, and charges the time until the caller next waits for
-   * I/O. Resolves to false if the client has left.
+   * I/O. Resolves to false if the client has left. The request joins the queue once `preparation` has ended.
    */
-  async waitForTurn({ socket }: IncomingMessage): Promise<boolean> {
+  async waitForTurn({ socket }: IncomingMessage, preparation?: Promise<unknown>): Promise<boolean> {
     const count = (this.#waitingCounts.get(socket) ?? 0) + 1;
     if (count > MAX_WAITING_PER_CONNECTION) socket.destroy();
     if (socket.destroyed) return false;
     this.#waitingCounts.set(socket, count);
+    if (preparation) await preparation;
     await new Promise<void>((start) => {
       this.#waiting.push({ socket, start });
       if (!this.#isRunning) this.#scheduleTurn();

@@ -1,5 +1,5 @@
-// Reads a token or webhook secret. A file is read for each use, so that a rotation needs no restart.
-import { readFileSync, statSync } from 'node:fs';
+// Reads a token or webhook secret. A file is read again for each request, so that a rotation needs no restart.
+import { getErrorMessage } from '../core/fault.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { SecretSource } from './settings.ts';
 
@@ -8,21 +8,31 @@ const MIN_LENGTH = 8;
 const RECOMMENDED_LENGTH = 16;
 const GENERATE = 'generate one with `openssl rand -hex 32`';
 
-export interface SecretReporting {
+export interface SecretPorts {
   readonly log: Log;
   /** Registers a value for redaction. */
   readonly hide: (value: string) => void;
+  /** Reads a regular file within a time limit. `createError` gets the reason as the end of a sentence about the file. */
+  readonly readFile: (
+    path: string,
+    maxBytes: number,
+    createError: (reason: string, code?: string) => Error,
+  ) => Promise<string>;
 }
 
-/**
- * Returns a function that lists the valid values, one for each line. A problem is logged once and disables the value:
- * it must not stop the controller, and deleting a file must revoke its token.
- */
+export interface SecretReader {
+  /** The valid values as of the last refresh, one for each line. */
+  list(): readonly string[];
+  /** Never rejects. */
+  refresh(): Promise<void>;
+}
+
+/** A problem is logged once and disables the value: it must not stop the controller, and deleting a file must revoke its token. */
 export function createSecretReader(
   source: SecretSource,
   kind: 'token' | 'secret',
-  { log, hide }: SecretReporting,
-): () => readonly string[] {
+  { log, hide, readFile }: SecretPorts,
+): SecretReader {
   const subject = 'file' in source ? `${source.setting} ${source.file}` : source.setting;
   const refuse = (problem: string): void => log({ level: 'error', message: `${subject} is not used: ${problem}` });
   const parse = (text: string): readonly string[] => {
@@ -43,30 +53,40 @@ export function createSecretReader(
       return true;
     });
   };
-  let last: { readonly text?: string; readonly problem?: string } = {};
+  let last: Content = {};
   let values: readonly string[] = [];
-  const read = (): readonly string[] => {
-    const current = 'file' in source ? readSmallFile(source.file) : { text: source.value };
-    if (current.text === last.text && current.problem === last.problem) return values;
+  const read = async (): Promise<void> => {
+    const current = 'file' in source ? await readContent(source.file, readFile) : { text: source.value };
+    if (current.text === last.text && current.problem === last.problem) return;
     last = current;
     if (current.problem !== undefined) refuse(current.problem);
     values = current.text === undefined ? [] : parse(current.text);
-    return values;
   };
-  // Report problems and register the values at startup.
-  read();
-  return read;
+  // Callers share the next read. One that has already started could miss a change from before their request.
+  let running = Promise.resolve();
+  let next: Promise<void> | null = null;
+  const refresh = (): Promise<void> => {
+    next ??= running.then(() => {
+      next = null;
+      return read();
+    });
+    running = next;
+    return next;
+  };
+  return { list: () => values, refresh };
 }
 
-function readSmallFile(file: string): { readonly text?: string; readonly problem?: string } {
+interface Content {
+  readonly text?: string;
+  readonly problem?: string;
+}
+
+async function readContent(file: string, readFile: SecretPorts['readFile']): Promise<Content> {
+  const createError = (reason: string, code?: string): Error =>
+    new Error(code === 'ENOENT' ? `it does not exist; ${GENERATE}` : `it ${reason}`);
   try {
-    const stats = statSync(file);
-    // Opening a named pipe would block the controller.
-    if (!stats.isFile()) return { problem: 'it is not a regular file' };
-    if (stats.size > MAX_FILE_BYTES) return { problem: `it is larger than ${MAX_FILE_BYTES / 1024} KiB` };
-    return { text: readFileSync(file, 'utf8') };
+    return { text: await readFile(file, MAX_FILE_BYTES, createError) };
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    return { problem: code === 'ENOENT' ? `it does not exist; ${GENERATE}` : `cannot read it (${code})` };
+    return { problem: getErrorMessage(error) };
   }
 }

@@ -12,7 +12,7 @@ import { createLanes, selectLane } from './lanes.ts';
 import { LIMITS, type Limits } from './limits.ts';
 import { listen } from './listen.ts';
 import { createRouter, type RouterOptions } from './router.ts';
-import { createSecretReader } from './secret-reader.ts';
+import { createSecretReader, type SecretPorts } from './secret-reader.ts';
 import { DEFAULT_HEADERS } from './security-headers.ts';
 import type { ServerSettings } from './settings.ts';
 import { Failures } from './sign-in/failures.ts';
@@ -32,6 +32,7 @@ export interface StartOptions
   readonly settings: ServerSettings;
   /** Registers a secret value for `redact`. */
   readonly hide: (value: string) => void;
+  readonly readFile: SecretPorts['readFile'];
   readonly limits?: Partial<Limits>;
 }
 
@@ -49,17 +50,23 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const limits = { ...LIMITS, ...options.limits };
   const closing = new AbortController();
   const stop = AbortSignal.any([options.stop, closing.signal]);
-  const tokens = new Tokens(settings.tokens, { log, hide });
+  const ports = { log, hide, readFile: options.readFile };
+  const tokens = new Tokens(settings.tokens, ports);
   const connections = new Connections(limits.connections);
   const addresses = new ClientAddresses(settings.trustedProxies ?? []);
   const sessions = new Sessions(app, tokens, settings, log);
   const failures = new Failures(limits.failureRate, addresses, log);
   const access: Access = { settings, limits, tokens, sessions, addresses, failures, connections };
-  const streams = new Streams({ limits, isCaller: isCaller.bind(null, access), connections, stop, log, redact });
+  const isStillCaller = (incoming: IncomingMessage): Promise<boolean> =>
+    tokens.refresh().then(() => isCaller(access, incoming));
+  const streams = new Streams({ limits, isCaller: isStillCaller, connections, stop, log, redact });
   const lanes = createLanes(limits);
   const waitForWebhookTurn = (incoming: IncomingMessage): Promise<boolean> => lanes.webhooks.waitForTurn(incoming);
-  const { webhookSecret } = settings;
-  const readWebhookSecrets = webhookSecret ? createSecretReader(webhookSecret, 'secret', { log, hide }) : () => [];
+  const webhookSecret = settings.webhookSecret && createSecretReader(settings.webhookSecret, 'secret', ports);
+  const readWebhookSecrets = (): readonly string[] => webhookSecret?.list() ?? [];
+  const refreshSecrets = (): Promise<unknown> => Promise.all([tokens.refresh(), webhookSecret?.refresh()]);
+  // This reports problems and registers the values for redaction at the start.
+  await refreshSecrets();
   const router = createRouter(
     { app, version, log, redact, stop, forceStop, readWebhookSecrets, waitForWebhookTurn, openStream: streams.open },
     access,
@@ -73,7 +80,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     connectionsCheckingInterval: limits.headersMs / 10,
   };
   const server: Server = settings.tls
-    ? createTlsServer(settings.tls, { ...httpOptions, handshakeTimeout: limits.headersMs }, { log, hide })
+    ? await createTlsServer(settings.tls, { ...httpOptions, handshakeTimeout: limits.headersMs }, ports)
     : createServer(httpOptions);
   /** The handlers that may change something, with their requests. */
   const actions = new Map<Promise<Response>, { readonly complete: boolean }>();
@@ -99,7 +106,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     // A flood of new connections must not close that of a caller who waits for a turn.
     if (lane === 'callers') void connections.protect({ incoming, outgoing });
     lanes[lane]
-      .waitForTurn(incoming)
+      .waitForTurn(incoming, mayPresentSecret(incoming) ? refreshSecrets() : undefined)
       .then((isConnected) => (isConnected ? respond(incoming, outgoing) : undefined))
       .catch(() => incoming.socket.destroy());
   });
@@ -125,6 +132,10 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     },
   };
 }
+
+/** Other requests, such as health checks, need not wait for the disk of a token file. */
+const mayPresentSecret = ({ method, headers }: IncomingMessage): boolean =>
+  method === 'POST' || headers.authorization !== undefined || headers.cookie !== undefined;
 
 const mayHaveLargeBody = ({ headers }: IncomingMessage, { bodyBytes }: Limits): boolean =>
   headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > bodyBytes;

@@ -15,8 +15,8 @@ const HEADERS = {
 
 export interface StreamOptions extends ErrorReporting {
   readonly limits: Limits;
-  /** Never throws. */
-  readonly isCaller: (incoming: IncomingMessage) => boolean;
+  /** Never rejects. */
+  readonly isCaller: (incoming: IncomingMessage) => Promise<boolean>;
   readonly connections: Connections;
   readonly stop: AbortSignal;
 }
@@ -56,8 +56,8 @@ export class Streams {
       incoming.socket.destroy();
       ended.abort();
     };
-    const heartbeat = setInterval(() => {
-      if (isCaller(incoming)) write(': heartbeat\n\n');
+    const heartbeat = setInterval(async () => {
+      if (await isCaller(incoming)) write(': heartbeat\n\n');
       else ended.abort();
     }, limits.heartbeatMs);
     signal.addEventListener('abort', () => {

@@ -2,7 +2,7 @@
 import { createHmac, hash, timingSafeEqual } from 'node:crypto';
 import type { Caller } from './context.ts';
 import { HttpError } from './errors.ts';
-import { createSecretReader, type SecretReporting } from './secret-reader.ts';
+import { createSecretReader, type SecretPorts, type SecretReader } from './secret-reader.ts';
 import type { TokenSettings } from './settings.ts';
 
 export const NO_TOKEN_HELP =
@@ -15,13 +15,18 @@ export const createProof = (cookie: string, token: string): string =>
   createHmac('sha256', cookie).update(token).digest('hex');
 
 export class Tokens {
-  readonly #tokens: readonly { readonly caller: Caller; readonly read: () => readonly string[] }[];
+  readonly #tokens: readonly { readonly caller: Caller; readonly secret: SecretReader }[];
 
-  constructor(tokens: readonly TokenSettings[], reporting: SecretReporting) {
+  constructor(tokens: readonly TokenSettings[], ports: SecretPorts) {
     this.#tokens = tokens.map(({ name, role, source }) => ({
       caller: { name, role },
-      read: createSecretReader(source, 'token', reporting),
+      secret: createSecretReader(source, 'token', ports),
     }));
+  }
+
+  /** Reads the tokens' files again. The other methods use what it has read. */
+  async refresh(): Promise<void> {
+    await Promise.all(this.#tokens.map(({ secret }) => secret.refresh()));
   }
 
   /** Takes the value of the Authorization header. */
@@ -43,8 +48,10 @@ export class Tokens {
   #match(presented: string, transform: (value: string) => string): Caller | null {
     // Comparing digests of all tokens hides their length and which of them matched.
     const digest = hash('sha256', presented, 'buffer');
-    const matches = this.#tokens.flatMap(({ caller, read }) =>
-      read().flatMap((value) => (timingSafeEqual(digest, hash('sha256', transform(value), 'buffer')) ? caller : [])),
+    const matches = this.#tokens.flatMap(({ caller, secret }) =>
+      secret
+        .list()
+        .flatMap((value) => (timingSafeEqual(digest, hash('sha256', transform(value), 'buffer')) ? caller : [])),
     );
     return matches.find(({ role }) => role === 'read-only') ?? matches[0] ?? null;
   }
@@ -54,7 +61,7 @@ export class Tokens {
     const refuse = (message: string, help: string): HttpError =>
       new HttpError('UNAUTHORIZED', message, help, { 'WWW-Authenticate': 'Bearer realm="windlass"' });
     if (this.#tokens.length === 0) return refuse('the controller has no API token', NO_TOKEN_HELP);
-    if (this.#tokens.every(({ read }) => read().length === 0))
+    if (this.#tokens.every(({ secret }) => secret.list().length === 0))
       return refuse('the controller has no usable API token', "the controller's log names the problem");
     return refuse(
       authorization === undefined ? 'a bearer token is required' : 'the token is not valid',

@@ -1,6 +1,8 @@
 // Runs the HTTP server in this process on the simulator, on a free loopback port.
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readSmallFile } from '../../src/adapters/files/small-file.ts';
 import { App } from '../../src/app/app.ts';
 import type { LogEntry } from '../../src/core/status/log-entry.ts';
 import { type StartOptions, startServer } from '../../src/server/server.ts';
@@ -42,6 +44,7 @@ export async function startTestServer(sim: SimEnvironment, options: TestServerOp
   const stop = new AbortController();
   const forceStop = new AbortController().signal;
   const server = await startServer({
+    readFile: readSmallFile,
     dashboardDirectory: join(sim.dir, 'dashboard'),
     ...options,
     // A test sends its requests one after the other, so a smaller share would only make it wait.

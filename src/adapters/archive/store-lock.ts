@@ -1,9 +1,12 @@
 // Exclusive file locks, which serialise changes to an archive store and show whether a writer is still running. They
 // use SQLite's locking on empty files, so the kernel releases them when a process exits, and they work across
 // containers that share the directory.
+import { statfs } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
+import { readFromDisk } from '../files/disk-calls.ts';
 
 const POLL_MS = 15;
 const SQLITE_BUSY = 5;
@@ -38,6 +41,8 @@ export async function withStoreLock<T>(path: string, timeoutMs: number, work: ()
 async function acquire(path: string, timeoutMs: number): Promise<HeldLock> {
   const endMs = performance.now() + timeoutMs;
   for (;;) {
+    // SQLite's calls are synchronous. A network share answers this call from no cache, so a hung one is noticed first.
+    await readFromDisk(path, () => statfs(dirname(path)).catch(() => {}));
     const lock = tryLock(path);
     if (lock !== null) return lock;
     if (performance.now() > endMs)

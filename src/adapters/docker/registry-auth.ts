@@ -55,7 +55,7 @@ export async function readRegistryAuth(
   signal: AbortSignal,
   onHelperFailure?: (message: string) => void,
 ): Promise<string | null> {
-  const config = readDockerConfig(getDockerConfigDir(environment));
+  const config = await readDockerConfig(getDockerConfigDir(environment));
   const registry = getImageRegistry(image);
   const credentials =
     (await readFromHelper(config, registry, { environment, run, signal, note: onHelperFailure })) ??

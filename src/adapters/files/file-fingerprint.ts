@@ -1,10 +1,13 @@
 // Compares files on disk with their records. A file whose `lstat` fingerprint is unchanged does not need to be read.
+
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { open, readlink } from 'node:fs/promises';
 import type { KnownFile } from '../../core/state/file-record.ts';
 import type { FileToWrite } from '../../ports/files.ts';
+import { readFromDisk } from './disk-calls.ts';
 import type { EntryStats, HashBlob } from './folder-view.ts';
+import { locateEntry } from './open-folder.ts';
 
 export function formatFileRecord(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: EntryStats): string {
   return `${file.mode} ${file.oid} ${getFileFingerprint(stats)}`;
@@ -46,8 +49,11 @@ export async function hasContent(
 
 const SIZE = /^\d+:/;
 
-/** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. */
-export async function hashFileAsBlob(path: string, stats: EntryStats): Promise<string | null> {
+/** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. Throws DISK_TIMEOUT. */
+export const hashFileAsBlob = (path: string, stats: EntryStats): Promise<string | null> =>
+  readFromDisk(locateEntry(path), (onProgress) => hashEntry(path, stats, onProgress));
+
+async function hashEntry(path: string, stats: EntryStats, onProgress: () => void): Promise<string | null> {
   if (stats.size > MAX_READ_BYTES) return null;
   if (stats.isSymbolicLink()) {
     const target = await readlink(path, 'buffer').catch(() => null);
@@ -62,8 +68,10 @@ export async function hashFileAsBlob(path: string, stats: EntryStats): Promise<s
     const current = await file.stat({ bigint: true });
     if (!current.isFile() || current.ino !== stats.ino || current.size !== stats.size) return null;
     const hash = createHash('sha1').update(`blob ${current.size}\0`);
-    for await (const chunk of file.createReadStream({ autoClose: false, end: Number(current.size) }))
+    for await (const chunk of file.createReadStream({ autoClose: false, end: Number(current.size) })) {
       hash.update(chunk);
+      onProgress();
+    }
     return hash.digest('hex');
   } catch {
     return null;

@@ -1,7 +1,10 @@
 // Operations on single entries of an open folder. None of them follows a link.
+
 import { type BigIntStats, lstatSync } from 'node:fs';
-import { link, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
-import { type OpenFolder, PathBlockedError } from './open-folder.ts';
+import { link, lstat, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
+import { isInStateDirectory, readFromDisk } from './disk-calls.ts';
+import { nullIfMissing } from './errno.ts';
+import { locateEntry, type OpenFolder, PathBlockedError } from './open-folder.ts';
 
 export const STAGED_FILE_NAME = /^\.wl-new-[0-9a-f]{24}$/;
 /** Error codes of file systems that do not support hard links. */
@@ -37,9 +40,12 @@ export async function writeAll(handle: Awaited<ReturnType<typeof open>>, bytes: 
   await handle.sync();
 }
 
-/** The call is synchronous, because it takes microseconds and a deploy makes several for each file. */
+/** In the state directory the call is synchronous, because it takes microseconds and a deploy makes several for each file. */
 export async function statEntry(folder: OpenFolder, name: string): Promise<BigIntStats | null> {
-  return lstatSync(folder.entryPath(name), { bigint: true, throwIfNoEntry: false }) ?? null;
+  const path = folder.entryPath(name);
+  const location = locateEntry(path);
+  if (isInStateDirectory(location)) return lstatSync(path, { bigint: true, throwIfNoEntry: false }) ?? null;
+  return readFromDisk(location, () => lstat(path, { bigint: true })).catch(nullIfMissing);
 }
 
 /** Removes the empty folder that Docker creates in place of a missing bind-mounted file. */

@@ -1,10 +1,12 @@
 // The HostFiles port on the local file system.
+
 import { constants, type Dir } from 'node:fs';
 import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
+import { closeInBackground, listFromDisk, openFromDisk, readFromDisk } from './disk-calls.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
 import { asFilesFault } from './files-fault.ts';
 import type { EntryStats } from './folder-view.ts';
@@ -22,26 +24,31 @@ export class LocalHostFiles implements HostFiles {
   }
 
   async stat(path: string): Promise<HostFileStat | null> {
-    const stats = await unlessMissing(path, stat(path, { bigint: true }));
+    const stats = await unlessMissing(
+      path,
+      readFromDisk(path, () => stat(path, { bigint: true })),
+    );
     return stats && toHostFileStat(stats);
   }
 
   async read(path: string, maxBytes: number): Promise<Uint8Array> {
     const refuse = (reason: string): Fault => new Fault('HOST_FILE_REFUSED', `${path} ${reason}`, { data: { path } });
     try {
-      const target = await realpath(path);
+      const target = await readFromDisk(path, () => realpath(path));
       if (!(await this.#isAllowed(target)))
         throw refuse(`${target === path ? 'is' : `leads to ${target},`} outside the allowed directories`);
-      // Without O_NONBLOCK, opening a named pipe would wait for a writer.
-      const handle = await open(target, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-      try {
-        if (!(await handle.stat()).isFile()) throw refuse('is not a regular file');
-        const bytes = await readUpTo(handle, maxBytes);
-        if (bytes === null) throw refuse(`is larger than ${maxBytes} bytes`);
-        return bytes;
-      } finally {
-        await handle.close();
-      }
+      return await readFromDisk(target, async () => {
+        // Without O_NONBLOCK, opening a named pipe would wait for a writer.
+        const handle = await open(target, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+        try {
+          if (!(await handle.stat()).isFile()) throw refuse('is not a regular file');
+          const bytes = await readUpTo(handle, maxBytes);
+          if (bytes === null) throw refuse(`is larger than ${maxBytes} bytes`);
+          return bytes;
+        } finally {
+          await handle.close();
+        }
+      });
     } catch (error) {
       throw toUnreadableFault(path, error);
     }
@@ -70,36 +77,48 @@ export class LocalHostFiles implements HostFiles {
     }
   }
 
-  async inspect(path: string): Promise<MountSourceInfo | null> {
-    const stats = await unlessMissing(path, stat(path, { bigint: true }));
-    if (stats === null) {
-      await refuseDanglingLink(path);
-      return null;
-    }
-    return {
-      kind: getFileKind(stats),
-      realPath: (await unlessMissing(path, realpath(path))) ?? path,
-      inode: String(stats.ino),
-      // Where there is no birth time, Node reports zero or the change time instead.
-      ...(stats.birthtimeNs > 0n && stats.birthtimeNs !== stats.ctimeNs
-        ? { createdAtMs: Number(stats.birthtimeMs) }
-        : {}),
-      isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
-    };
+  inspect(path: string): Promise<MountSourceInfo | null> {
+    return readFromDisk(path, () => inspectPath(path));
   }
 
   async *walk(path: string): AsyncIterable<HostEntry> {
-    const root = await unlessMissing(path, realpath(path));
+    const root = await findRealPath(path);
     if (root !== null) yield* walkBelow(root, '');
   }
 
   async #isAllowed(target: string): Promise<boolean> {
+    // The target has no links, so a directory that it starts with has none either, and its disk need not be asked.
+    if (this.allowedDirectories.some((directory) => target.startsWith(join(directory, '/')))) return true;
     for (const directory of this.allowedDirectories) {
-      const root = await unlessMissing(directory, realpath(directory));
+      const root = await findRealPath(directory);
       if (root !== null && target.startsWith(join(root, '/'))) return true;
     }
     return false;
   }
+}
+
+const findRealPath = (path: string): Promise<string | null> =>
+  unlessMissing(
+    path,
+    readFromDisk(path, () => realpath(path)),
+  );
+
+async function inspectPath(path: string): Promise<MountSourceInfo | null> {
+  const stats = await unlessMissing(path, stat(path, { bigint: true }));
+  if (stats === null) {
+    await refuseDanglingLink(path);
+    return null;
+  }
+  return {
+    kind: getFileKind(stats),
+    realPath: (await unlessMissing(path, realpath(path))) ?? path,
+    inode: String(stats.ino),
+    // Where there is no birth time, Node reports zero or the change time instead.
+    ...(stats.birthtimeNs > 0n && stats.birthtimeNs !== stats.ctimeNs
+      ? { createdAtMs: Number(stats.birthtimeMs) }
+      : {}),
+    isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
+  };
 }
 
 export function toHostFileStat(stats: EntryStats): HostFileStat {
@@ -118,9 +137,12 @@ export function getFileKind(stats: EntryStats): HostFileStat['kind'] {
 
 async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> {
   const absolute = join(root, path);
-  const stats = await unlessMissing(absolute, lstat(absolute, { bigint: true }));
+  const stats = await unlessMissing(
+    absolute,
+    readFromDisk(absolute, () => lstat(absolute, { bigint: true })),
+  );
   if (stats === null) return;
-  const directory = stats.isDirectory() ? await openIfPermitted(absolute) : null;
+  const directory = stats.isDirectory() ? await openFromDisk(absolute, () => openIfPermitted(absolute)) : null;
   try {
     yield {
       path,
@@ -129,10 +151,10 @@ async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> 
       mode: Number(stats.mode),
       blobId: () => hashFileAsBlob(absolute, stats),
     };
-    for (let entry = await directory?.read(); entry; entry = await directory?.read())
-      if (entry.name !== '.git') yield* walkBelow(root, join(path, entry.name));
+    if (directory === null) return;
+    for await (const { name } of listFromDisk(directory)) if (name !== '.git') yield* walkBelow(root, join(path, name));
   } finally {
-    await directory?.close();
+    closeInBackground(directory);
   }
 }
 

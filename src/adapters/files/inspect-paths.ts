@@ -1,13 +1,14 @@
 // Finds out what is at the paths of tracked files, without following links.
-import { existsSync } from 'node:fs';
+
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, Written } from '../../ports/files.ts';
+import { pathExists, readFromDisk } from './disk-calls.ts';
 import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-fingerprint.ts';
 import { isAccessDenied, statEntry } from './folder-entries.ts';
 import type { FolderView, HashBlob, PathState } from './folder-view.ts';
-import { OpenFolder } from './open-folder.ts';
+import { locateEntry, OpenFolder } from './open-folder.ts';
 import { getBaseName, getParentPath, groupByFolder } from './tree-paths.ts';
 
 /** `onFolder` is called with each folder that holds inspected paths. */
@@ -15,8 +16,8 @@ export function openLocalView(directory: string, onFolder?: (folder: OpenFolder)
   return {
     inspect: (items, visit) => inspectPaths(directory, items, visit, onFolder),
     hash: hashFileAsBlob,
-    exists: async (path) => existsSync(join(directory, path)),
-    list: (location) => readdir(location, { withFileTypes: true }),
+    exists: (path) => pathExists(join(directory, path)),
+    list: (location) => readFromDisk(locateEntry(location), () => readdir(location, { withFileTypes: true })),
   };
 }
 

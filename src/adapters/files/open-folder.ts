@@ -1,7 +1,9 @@
 // Resolves names relative to an open directory handle, so a container cannot redirect a write by swapping in a symlink.
+
 import { constants, existsSync } from 'node:fs';
 import { type FileHandle, lstat, mkdir, open } from 'node:fs/promises';
 import { isStrictlyWithin } from '../../core/paths.ts';
+import { openFromDisk } from './disk-calls.ts';
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY;
 const FOLDER_MODE = 0o755;
@@ -20,6 +22,13 @@ export class PathBlockedError extends Error {
 
 type OnCreate = (handle: FileHandle, path: string) => Promise<void>;
 
+/** The location of each open folder, by the start of its entry paths. */
+const locations = new Map<string, string>();
+
+/** Returns the ordinary path for an `entryPath`, and any other path as it is. */
+export const locateEntry = (path: string): string =>
+  path.replace(/^\/proc\/self\/fd\/\d+/, (base) => locations.get(base) ?? base);
+
 export class OpenFolder {
   /** The path relative to the project folder, which itself has the empty path. */
   readonly path: string;
@@ -32,11 +41,12 @@ export class OpenFolder {
     this.#handle = handle;
     this.#base = HAS_PROC_FD ? `/proc/self/fd/${handle.fd}` : location;
     this.#location = location;
+    locations.set(this.#base, location);
   }
 
   /** Opens the project folder. Links in its own path are followed, because the operator controls them. */
   static async openRoot(directory: string): Promise<OpenFolder> {
-    return new OpenFolder('', await open(directory, FOLDER_FLAGS), directory);
+    return new OpenFolder('', await openFromDisk(directory, () => open(directory, FOLDER_FLAGS)), directory);
   }
 
   /**
@@ -90,6 +100,7 @@ export class OpenFolder {
   }
 
   async close(): Promise<void> {
+    if (this.#handle.fd >= 0) locations.delete(this.#base);
     await this.#handle.close();
   }
 
@@ -103,13 +114,16 @@ export class OpenFolder {
     const path = this.displayPath(name);
     for (let tries = 0; ; tries += 1) {
       try {
-        const handle = await open(this.entryPath(name), FOLDER_FLAGS | constants.O_NOFOLLOW);
+        const location = `${this.#location}/${name}`;
+        const handle = await openFromDisk(location, () =>
+          open(this.entryPath(name), FOLDER_FLAGS | constants.O_NOFOLLOW),
+        );
         // The umask must not keep the users of containers out.
         if (tries > 0) {
           await handle.chmod(FOLDER_MODE);
           await onCreate?.(handle, path);
         }
-        return new OpenFolder(path, handle, `${this.#location}/${name}`);
+        return new OpenFolder(path, handle, location);
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === 'ENOTDIR' || code === 'ELOOP') {

@@ -1,9 +1,11 @@
 // The Files port on the local file system.
+
 import { mkdir, opendir, rm, stat } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../ports/files.ts';
+import { closeInBackground, listFromDisk, openFromDisk, readFromDisk, setStateDirectory } from './disk-calls.ts';
 import { FileDrift } from './file-drift.ts';
 import { listConflicts } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -26,6 +28,7 @@ export class ProjectFolders implements Files {
 
   constructor(stateDir: string) {
     this.#stateDir = resolve(stateDir);
+    setStateDirectory(this.#stateDir);
     this.#scratchDir = join(stateDir, 'scratch');
     this.#scratch = new ScratchFolders(this.#scratchDir);
     // Start the cleanup in the background. `scratch()` waits for it and reports a failure.
@@ -81,19 +84,24 @@ export class ProjectFolders implements Files {
     try {
       for (let current = pending.pop(); current !== undefined && found.length < most; current = pending.pop()) {
         if (current === except) continue;
-        const entries = await opendir(current).catch((error: NodeJS.ErrnoException) => {
+        const location = current;
+        const entries = await openFromDisk(location, () => opendir(location)).catch((error: NodeJS.ErrnoException) => {
           if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
           if (error.code === 'ENOTDIR' && written[relative(directory, current)] === undefined)
             found.push(getBaseName(current));
           return null;
         });
         if (entries === null) continue;
-        for await (const entry of entries) {
-          const path = join(current, entry.name);
-          if (entry.isDirectory()) pending.push(path);
-          else if (!STAGED_FILE_NAME.test(entry.name) && written[relative(directory, path)] === undefined)
-            found.push(relative(folder, path));
-          if (found.length >= most) break;
+        try {
+          for await (const entry of listFromDisk(entries)) {
+            const path = join(current, entry.name);
+            if (entry.isDirectory()) pending.push(path);
+            else if (!STAGED_FILE_NAME.test(entry.name) && written[relative(directory, path)] === undefined)
+              found.push(relative(folder, path));
+            if (found.length >= most) break;
+          }
+        } finally {
+          closeInBackground(entries);
         }
       }
       return found;
@@ -112,7 +120,7 @@ export class ProjectFolders implements Files {
 
   async exists(path: string): Promise<boolean> {
     try {
-      await stat(path);
+      await readFromDisk(path, () => stat(path));
       return true;
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;

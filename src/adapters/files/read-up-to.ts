@@ -1,14 +1,18 @@
 // Reads an open file into memory with a size limit that holds even if the file grows during the read.
 import type { FileHandle } from 'node:fs/promises';
 
+/** Most files are small, so the chunks start small and grow. */
+const FIRST_CHUNK_BYTES = 4_000;
+
 /** Returns null if the file is larger than `maxBytes`. */
 export async function readUpTo(handle: FileHandle, maxBytes: number): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
-  let size = 0;
-  const stream = handle.createReadStream({ start: 0, end: maxBytes, autoClose: false });
-  for await (const chunk of stream as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    chunks.push(chunk);
+  for (let size = 0; size <= maxBytes; ) {
+    const chunk = Buffer.allocUnsafe(Math.min(FIRST_CHUNK_BYTES + size, maxBytes + 1 - size));
+    const { bytesRead } = await handle.read(chunk, 0, chunk.length, size);
+    if (bytesRead === 0) return Buffer.concat(chunks, size);
+    chunks.push(chunk.subarray(0, bytesRead));
+    size += bytesRead;
   }
-  return size > maxBytes ? null : Buffer.concat(chunks, size);
+  return null;
 }

@@ -1,7 +1,8 @@
 // Reads tokens and CA certificates from files, which can be replaced while the controller runs.
+
 import { X509Certificate } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
+import { readSmallFile } from '../files/small-file.ts';
 
 const MAX_TOKEN_BYTES = 16 * 1024;
 const MAX_CA_BYTES = 1024 * 1024;
@@ -29,18 +30,4 @@ export function hasCertificate(pem: string): boolean {
   } catch {
     return false;
   }
-}
-
-export async function readSmallFile(
-  path: string,
-  maxBytes: number,
-  createFault: (reason: string) => Error,
-): Promise<string> {
-  const fail = (error: NodeJS.ErrnoException): never => {
-    throw createFault(`cannot be read: ${error.code}`);
-  };
-  const stats = await stat(path).catch(fail);
-  if (!stats.isFile()) throw createFault('is not a regular file');
-  if (stats.size > maxBytes) throw createFault(`is larger than ${maxBytes / 1024} KiB`);
-  return readFile(path, 'utf8').catch(fail);
 }

@@ -5,7 +5,7 @@ import type { Notification } from '../../core/notify/notification.ts';
 import { truncate } from '../../core/notify/plain-text.ts';
 import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
-import { readSmallFile } from '../http/credential-files.ts';
+import { readSmallFile } from '../files/small-file.ts';
 import { loadTrust } from '../http/outbound.ts';
 import type { Environment } from '../http/proxy.ts';
 import { Redactor, redactor } from '../process/redact.ts';

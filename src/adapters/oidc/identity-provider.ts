@@ -5,7 +5,7 @@ import { getErrorMessage } from '../../core/fault.ts';
 import { asMap } from '../../core/json.ts';
 import type { IdentityProvider } from '../../core/sign-in/identity-provider.ts';
 import { readPerson } from '../../core/sign-in/roles.ts';
-import { readSmallFile } from '../http/credential-files.ts';
+import { readSmallFile } from '../files/small-file.ts';
 import { loadTrust, openRequest } from '../http/outbound.ts';
 import { redactor } from '../process/redact.ts';
 

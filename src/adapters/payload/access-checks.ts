@@ -1,9 +1,11 @@
 // Finds out from permissions alone whether data on this host can be read or replaced.
-import { accessSync, constants, lstatSync, readdirSync } from 'node:fs';
+
 import { dirname } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { DataLocation } from '../../ports/data-mover.ts';
 import type { OwnerLimit } from '../../ports/payloads.ts';
+import { isDiskTimeout } from '../files/disk-calls.ts';
+import { openTreeReader } from '../files/tree-reader.ts';
 import type { DataHost } from './data-host.ts';
 import { isDenied } from './local-data-host.ts';
 import { compileGlob, MAX_ENTRIES, toHostPath } from './staging/scan-tree.ts';
@@ -23,19 +25,21 @@ export async function findUnreadableEntry(
   { signal, exclude, owner }: WalkOptions,
 ): Promise<string | null> {
   const excluded = exclude.flatMap(compileGlob);
+  const tree = await openTreeReader(root);
   const pending = ['.'];
   for (let count = 1; pending.length > 0 && count <= MAX_ENTRIES; count++) {
     if (count % ENTRIES_PER_SLICE === 0) await yieldToEventLoop(undefined, { signal });
     const name = pending.pop()!;
     const path = toHostPath(root, name);
     try {
-      const stats = lstatSync(path);
-      if (owner && (stats.uid !== owner.uid || !owner.gids.includes(stats.gid)))
+      const stats = await tree.lstat(path);
+      if (owner && (Number(stats.uid) !== owner.uid || !owner.gids.includes(Number(stats.gid))))
         return `${path} belongs to ${stats.uid}:${stats.gid}, which a copy by this user cannot keep`;
-      if (stats.isFile() && stats.size > 0) accessSync(path, constants.R_OK);
-      for (const child of stats.isDirectory() ? readdirSync(path, 'latin1') : [])
+      if (stats.isFile() && stats.size > 0n) await tree.assertReadable(path);
+      for (const child of stats.isDirectory() ? await tree.list(path) : [])
         if (!excluded.some((pattern) => pattern.test(`${name}/${child}`))) pending.push(`${name}/${child}`);
     } catch (error) {
+      if (isDiskTimeout(error)) throw error;
       // Other errors, such as a file that vanished, say nothing about permissions.
       if (isDenied(error)) return `this user may not read ${path}`;
     }

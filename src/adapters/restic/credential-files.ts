@@ -1,18 +1,22 @@
 // Checks restic's password file and collects the variables for its storage backend.
-import { readFileSync, type Stats, statSync } from 'node:fs';
+
+import type { Stats } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
 import { parseDotenv } from '../../core/spec/dotenv.ts';
+import { isDiskTimeout, readFromDisk } from '../files/disk-calls.ts';
 
 const MAX_ENVIRONMENT_BYTES = 64 * 1024;
 
 /** Checks, without reading the file, for insecure permissions and for problems that restic would report obscurely. */
-export function checkPrivateFile(path: string, description: string, maxBytes: number): void {
+export async function checkPrivateFile(path: string, description: string, maxBytes: number): Promise<void> {
   const fileFault = (problem: string) =>
     new Fault('REPOSITORY_REFUSED', `${description} ${path} ${problem}`, { data: { path } });
   let stats: Stats;
   try {
-    stats = statSync(path);
+    stats = await readFromDisk(path, () => stat(path));
   } catch (error) {
+    if (isDiskTimeout(error)) throw error;
     throw fileFault(`cannot be accessed: ${(error as NodeJS.ErrnoException).code}`);
   }
   if (!stats.isFile()) throw fileFault('is not a regular file');
@@ -32,8 +36,11 @@ const isNetworkVariable = (name: string): boolean => PROXY_NAME.test(name) || CE
 type Variables = Readonly<Record<string, string>>;
 
 /** Returns the controller's proxy and certificate variables, and the variables of the file, which take precedence. */
-export function readEnvironment(path: string | undefined, redactor: { add(value: string): void }): Variables {
-  const fromFile = path === undefined ? {} : readEnvironmentFile(path);
+export async function readEnvironment(
+  path: string | undefined,
+  redactor: { add(value: string): void },
+): Promise<Variables> {
+  const fromFile = path === undefined ? {} : await readEnvironmentFile(path);
   // restic prefers HTTPS_PROXY to https_proxy, so the file replaces both spellings.
   const replaced = new Set(Object.keys(fromFile).map((name) => name.toUpperCase()));
   const variables: Record<string, string> = { ...fromFile };
@@ -46,10 +53,10 @@ export function readEnvironment(path: string | undefined, redactor: { add(value:
   return variables;
 }
 
-function readEnvironmentFile(path: string): Variables {
+async function readEnvironmentFile(path: string): Promise<Variables> {
   const description = 'the restic environment file';
-  checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
-  const values = parseDotenv(readFileSync(path, 'utf8'));
+  await checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
+  const values = parseDotenv(await readFromDisk(path, () => readFile(path, 'utf8')));
   const name = Object.keys(values).find((key) => !BACKEND_NAME.test(key) && !isNetworkVariable(key));
   if (name === undefined) return values;
   throw new Fault(

@@ -83,7 +83,7 @@ export class ResticRepository implements BlobRepository {
     const snapshots = await this.#restic.listSnapshots(options.signal).catch(ignoreCodes('REPOSITORY_REFUSED'));
     const available = wanted.filter(({ location }) => snapshots?.some(({ id }) => id === location.snapshot));
     if (available.length === 0) return null;
-    const source = { repository, passwordFile, environment: readEnvironment(environmentFile, redactor) };
+    const source = { repository, passwordFile, environment: await readEnvironment(environmentFile, redactor) };
     return await destination.copyFrom({ ...source, read: this.read.bind(this) }, available, options);
   }
 
@@ -215,7 +215,7 @@ export class ResticRepository implements BlobRepository {
   }
 
   async #checkPrerequisites(signal: AbortSignal | undefined): Promise<void> {
-    checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
+    await checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
     await this.#restic.checkVersion(signal);
   }
 

@@ -48,7 +48,7 @@ export interface ResticOptions {
   /**
    * Returns the storage backend's variables. It is called for each command, so that rotated credentials take effect.
    */
-  readonly environment?: () => Readonly<Record<string, string>>;
+  readonly environment?: () => Promise<Readonly<Record<string, string>>>;
   /** The timeout for commands that stream no data. Defaults to 2 minutes. */
   readonly callMs?: number;
   /** How long restic may stall a transfer. Defaults to 5 minutes. */
@@ -324,7 +324,7 @@ export class Restic {
     const { onStart } = options;
     try {
       return await this.#options.programs.run({
-        ...this.#buildCommand(args, options.environment, options.cwd),
+        ...(await this.#buildCommand(args, options.environment, options.cwd)),
         signal,
         deadlineMs: options.deadlineMs ?? this.#options.callMs ?? CALL_TIMEOUT_MS,
         maxOutputBytes: options.maxBytes ?? MAX_OUTPUT_BYTES,
@@ -342,7 +342,7 @@ export class Restic {
   ): Promise<StreamedChild> {
     try {
       return await this.#options.programs.spawnStream({
-        ...this.#buildCommand(args),
+        ...(await this.#buildCommand(args)),
         signal,
         ...(onStart ? { onStart: (pid: number) => onStart(hostName(), pid) } : {}),
       });
@@ -351,10 +351,10 @@ export class Restic {
     }
   }
 
-  #buildCommand(args: readonly string[], variables: Readonly<Record<string, string>> = {}, cwd = '/') {
+  async #buildCommand(args: readonly string[], variables: Readonly<Record<string, string>> = {}, cwd = '/') {
     const { program = 'restic', repository, passwordFile, cacheDirectory, environment } = this.#options;
     const env = cleanEnvironment({
-      ...environment?.(),
+      ...(await environment?.()),
       ...variables,
       LANG: 'C.UTF-8',
       RESTIC_REPOSITORY: repository,

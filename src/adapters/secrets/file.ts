@@ -1,10 +1,12 @@
 // Resolves `ref+file://path` from the secrets directory on the controller's host. Paths and symlinks cannot escape it.
+
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
+import { isDiskTimeout, readFromDisk } from '../files/disk-calls.ts';
 
 export const MAX_SECRET_BYTES = 64 * 1024;
 
@@ -30,20 +32,23 @@ export function createFileSecretProvider({ directory, redactor }: FileSecretsInp
       let root: string;
       let realPath: string;
       try {
-        root = await realpath(directory);
+        root = await readFromDisk(directory, () => realpath(directory));
       } catch (cause) {
+        if (isDiskTimeout(cause)) throw cause;
         throw new Fault('FILES_FAILED', `cannot read the secrets directory ${directory}: ${getErrorCode(cause)}`, {
           cause,
         });
       }
       try {
-        realPath = await realpath(join(root, ...parts));
+        const location = join(root, ...parts);
+        realPath = await readFromDisk(location, () => realpath(location));
       } catch (error) {
+        if (isDiskTimeout(error)) throw error;
         if (getErrorCode(error) === 'ENOENT' || getErrorCode(error) === 'ENOTDIR') return null;
         throw secretFault(`cannot be read: ${getErrorCode(error)}`);
       }
       if (!isStrictlyWithin(realPath, root)) throw secretFault(`points outside ${directory} through a symlink`);
-      const value = await readSecretFile(realPath, secretFault);
+      const value = await readFromDisk(realPath, () => readSecretFile(realPath, secretFault));
       redactor.add(value);
       return value;
     },

@@ -1,8 +1,9 @@
 // Finds the age keys for SOPS files: where sops looks for them, and the vault's. They are read on each use, so a key that is
 // added later needs no restart.
-import { readFileSync, statSync } from 'node:fs';
+
 import { Fault } from '../../core/fault.ts';
 import { findDefaultSopsKeyFile } from '../../core/self-backup/variables.ts';
+import { readSmallFile } from '../files/small-file.ts';
 import { deriveAgeRecipient } from '../vault/age.ts';
 
 const MAX_KEY_FILE_BYTES = 1024 * 1024;
@@ -24,24 +25,18 @@ export interface SopsKeys {
 export async function loadSopsKeys({ env, identity, redactor }: SopsKeysInput): Promise<SopsKeys> {
   const identities = new Map<string, string>();
   const problems: string[] = [];
-  const readKeyFile = (path: string, isOptional: boolean): string => {
-    try {
-      const stats = statSync(path);
-      if (stats.isFile() && stats.size <= MAX_KEY_FILE_BYTES) return readFileSync(path, 'utf8');
-      problems.push(`the key file ${path} is not a regular file of at most 1 MiB`);
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (!isOptional || code !== 'ENOENT') problems.push(`the key file ${path} cannot be read (${code})`);
-    }
-    return '';
-  };
+  const readKeyFile = (path: string, isOptional: boolean): Promise<string> =>
+    readSmallFile(path, MAX_KEY_FILE_BYTES, (reason, code) => {
+      if (!isOptional || code !== 'ENOENT') problems.push(`the key file ${path} ${reason}`);
+      return new Error(reason);
+    }).catch(() => '');
 
   const sources = new Map([['SOPS_AGE_KEY', env['SOPS_AGE_KEY'] ?? '']]);
   const keyFile = env['SOPS_AGE_KEY_FILE'];
   if (keyFile?.includes('AGE-SECRET-KEY-')) problems.push('SOPS_AGE_KEY_FILE holds a key instead of a path');
-  else if (keyFile) sources.set(keyFile, readKeyFile(keyFile, false));
+  else if (keyFile) sources.set(keyFile, await readKeyFile(keyFile, false));
   const defaultFile = findDefaultSopsKeyFile(env, process.platform === 'darwin');
-  if (defaultFile) sources.set(defaultFile, readKeyFile(defaultFile, true));
+  if (defaultFile) sources.set(defaultFile, await readKeyFile(defaultFile, true));
   try {
     sources.set("the vault's key", identity() ?? '');
   } catch (error) {

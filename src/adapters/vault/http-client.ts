@@ -14,7 +14,7 @@ export interface VaultConnection {
   /** A PEM file whose certificates replace the default CAs. It is read for each request, so it can be rotated. */
   readonly caFile?: string;
   /** Called for each request, so that a replaced token takes effect at once. */
-  token(): string;
+  token(): string | Promise<string>;
   /** Receives the token and every plaintext value before they are used. */
   readonly redactor: { add(value: string): void };
   /** The time limit for one request, including its response body. */
@@ -103,11 +103,11 @@ export function openVaultClient(connection: VaultConnection): VaultClient {
     origin,
     createUnreachableFault: unreachable,
     async send(request) {
-      const token = connection.token();
+      const token = await connection.token();
       let response = await exchange(request, token);
       // An agent may have replaced and revoked the token while the request was under way.
-      if (response.status === 403 && connection.token() !== token)
-        response = await exchange(request, connection.token());
+      if (response.status === 403 && (await connection.token()) !== token)
+        response = await exchange(request, await connection.token());
       const { status, body } = response;
       if (request.accept?.includes(status)) return response;
       const detail = formatServerErrors(body);

@@ -68,7 +68,7 @@ export function createTokenRenewal(connection: VaultConnection, clock: Clock): T
 
   async function renewIfDue(): Promise<void> {
     try {
-      const token = connection.token();
+      const token = await connection.token();
       if (lease?.token !== token) {
         isRotated = lease !== null;
         lease = { token, renewAtMs: 0, expiresAtMs: null, longestTtlMs: 0 };

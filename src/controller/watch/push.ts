@@ -1,20 +1,16 @@
 // Watches the ref files of a local repository. A change only triggers a fetch, which finds out what was pushed.
-import { existsSync, statSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** Merges a burst of file events into one fetch, without adding noticeable latency to a deploy. */
 const DEBOUNCE_MS = 25;
 
 /** Returns the git directory of a bare or non-bare repository, or null if `path` is not a repository. */
-export function findGitDirectory(path: string): string | null {
-  const dotGit = join(path, '.git');
-  for (const candidate of [dotGit, path])
-    if (
-      existsSync(join(candidate, 'HEAD')) &&
-      existsSync(join(candidate, 'objects')) &&
-      statSync(candidate).isDirectory()
-    )
-      return candidate;
+export async function findGitDirectory(path: string): Promise<string | null> {
+  for (const candidate of [join(path, '.git'), path]) {
+    const has = (name: string): Promise<boolean> => stat(join(candidate, name)).then(Boolean, () => false);
+    if ((await has('HEAD')) && (await has('objects'))) return candidate;
+  }
   return null;
 }
 

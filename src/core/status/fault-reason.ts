@@ -32,6 +32,7 @@ export const FAULT_REASONS = {
   DATA_LEFT_BEHIND: 'VolumeChanged',
   DATA_NOT_ADOPTED: 'Conflict',
   HOST_FILE_UNREADABLE: 'Failed',
+  DISK_TIMEOUT: 'Failed',
   NOT_PREVIEWED: 'Failed',
   HOST_FILE_REFUSED: 'Failed',
   OVERLAY_UNAVAILABLE: 'Failed',

@@ -1,4 +1,5 @@
 // Loads the fleet that a commit declares, and caches the last few results.
+import { awaitAll } from '../../core/async/concurrency.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import { type LoadCache, load } from '../../core/spec/load.ts';
 import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
@@ -78,7 +79,10 @@ export class FleetReader {
     let step = loading.next();
     while (!step.done) {
       const texts = new Map<LoadRequest, Text>();
-      for (const request of step.value) texts.set(request, await reader.read(request));
+      const read = async (request: LoadRequest): Promise<unknown> => texts.set(request, await reader.read(request));
+      // Host files are read together, so that the stacks on a hung disk wait for one time limit and not for one each.
+      await awaitAll(step.value.filter(isHostFile).map(read));
+      for (const request of step.value) if (!isHostFile(request)) await read(request);
       step = loading.next(texts);
     }
     storeNameRecords(state, step.value);
@@ -103,6 +107,8 @@ export class FleetReader {
     return snapshot;
   }
 }
+
+const isHostFile = (request: LoadRequest): boolean => typeof request !== 'string' && request.kind === 'host-file';
 
 const summarize = ({ stacks, broken, diagnostics }: LoadedFleet): string =>
   JSON.stringify([

@@ -13,15 +13,15 @@ const file = (name: string, text: string): string => {
   return join(dir, name);
 };
 
-it('prefers the token file to the environment, and trims the token', () => {
-  expect(readToken(file('a', 'hvs.file\n'), 'hvs.env')).toBe('hvs.file');
-  expect(readToken(undefined, 'hvs.env')).toBe('hvs.env');
+it('prefers the token file to the environment, and trims the token', async () => {
+  expect(await readToken(file('a', 'hvs.file\n'), 'hvs.env')).toBe('hvs.file');
+  expect(await readToken(undefined, 'hvs.env')).toBe('hvs.env');
 });
 
-it('explains how to provide a missing token', () => {
-  expect(() => readToken(undefined, undefined)).toThrow(/vault\.tokenFile or WINDLASS_VAULT_TOKEN/);
-  expect(() => readToken(undefined, '')).toThrow(/vault\.tokenFile/);
-  expect(() => readToken(join(dir, 'gone'), 'hvs.env')).toThrow(/cannot be read: ENOENT/);
+it('explains how to provide a missing token', async () => {
+  await expect(readToken(undefined, undefined)).rejects.toThrow(/vault\.tokenFile or WINDLASS_VAULT_TOKEN/);
+  await expect(readToken(undefined, '')).rejects.toThrow(/vault\.tokenFile/);
+  await expect(readToken(join(dir, 'gone'), 'hvs.env')).rejects.toThrow(/cannot be read: ENOENT/);
 });
 
 it.each([
@@ -29,17 +29,17 @@ it.each([
   ['of two lines', 'hvs.one\nhvs.two'],
   ['with a control character', 'hvs.\u0007'],
   ['too large', 'x'.repeat(20_000)],
-])('rejects an invalid file (%s) without quoting it', (name, text) => {
+])('rejects an invalid file (%s) without quoting it', async (name, text) => {
   const path = file(name, text);
-  expect(() => readToken(path, undefined)).toThrow(
+  await expect(readToken(path, undefined)).rejects.toThrow(
     expect.objectContaining({ code: 'VAULT_DENIED', data: { from: path } }),
   );
-  expect(() => readToken(path, undefined)).not.toThrow(/hvs\./);
+  await expect(readToken(path, undefined)).rejects.not.toThrow(/hvs\./);
 });
 
-it('rejects a directory, and a named pipe without blocking', () => {
+it('rejects a directory, and a named pipe without blocking', async () => {
   mkdirSync(join(dir, 'folder'));
   execFileSync('mkfifo', [join(dir, 'pipe')]);
-  expect(() => readToken(join(dir, 'folder'), undefined)).toThrow(/not a regular file|cannot be read/);
-  expect(() => readToken(join(dir, 'pipe'), undefined)).toThrow(/not a regular file/);
+  await expect(readToken(join(dir, 'folder'), undefined)).rejects.toThrow(/not a regular file|cannot be read/);
+  await expect(readToken(join(dir, 'pipe'), undefined)).rejects.toThrow(/not a regular file/);
 });

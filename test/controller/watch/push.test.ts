@@ -37,7 +37,7 @@ it.each([
     git(clone, 'tag', 'old');
     git(clone, 'push', '-q', 'origin', 'HEAD:main', 'refs/tags/old');
     const noticed = Promise.withResolvers<'noticed'>();
-    cleanUp.push(await watchPushes(findGitDirectory(bare)!, () => noticed.resolve('noticed')));
+    cleanUp.push(await watchPushes((await findGitDirectory(bare))!, () => noticed.resolve('noticed')));
     git(clone, ...make);
     git(clone, ...push);
     const late = new Promise<'late'>((resolve) => void setTimeout(resolve, 5_000, 'late').unref());

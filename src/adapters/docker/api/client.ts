@@ -147,7 +147,7 @@ export function openApiClient(
     await passGate(signal);
     const prefix = request.unversioned ? '' : `/v${(await raceAbort(version(), signal)).api}`;
     const { payload, type } = encodeBody(request.body);
-    tls ??= readTlsOptions(host);
+    tls ??= await readTlsOptions(host);
     const options: https.RequestOptions = {
       ...target,
       ...tls,

@@ -1,11 +1,14 @@
 // Resolves the engine endpoint as the Docker CLI does: DOCKER_HOST, then the current context, then the default socket.
+
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault, type FaultData } from '../../../core/fault.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
+import { isDiskTimeout, readFromDisk } from '../../files/disk-calls.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -58,9 +61,15 @@ export function getDockerConfigDir(environment: Environment): string {
   return environment['DOCKER_CONFIG'] || join(environment['HOME'] || homedir(), '.docker');
 }
 
-/** Returns the Docker CLI's config.json, or an empty object if it is missing or unreadable. */
-export function readDockerConfig(folder: string): Readonly<Record<string, unknown>> {
-  return readJson(join(folder, 'config.json')) ?? {};
+/** Returns the Docker CLI's config.json, or an empty object if it is missing or unreadable. Throws DISK_TIMEOUT. */
+export async function readDockerConfig(folder: string): Promise<Readonly<Record<string, unknown>>> {
+  const path = join(folder, 'config.json');
+  try {
+    return parseJson(await readFromDisk(path, () => readFile(path))) ?? {};
+  } catch (error) {
+    if (isDiskTimeout(error)) throw error;
+    return {};
+  }
 }
 
 export interface EngineSettings {
@@ -80,7 +89,7 @@ export function resolveEngineHost(environment: Environment, settings: EngineSett
     return toEngineHost(url, settings.tlsDirectory ?? defaultCertificates);
   }
   const folder = getDockerConfigDir(environment);
-  const configured = readDockerConfig(folder)['currentContext'];
+  const configured = readJson(join(folder, 'config.json'))?.['currentContext'];
   const context =
     settings.context || environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
   if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
@@ -153,13 +162,16 @@ function readContextHost(folder: string, name: string): EngineHost {
 
 function readJson(path: string): Record<string, unknown> | null {
   try {
-    const bytes = readFileSync(path);
-    if (bytes.length > MAX_CONFIG_BYTES) return null;
-    const value: unknown = JSON.parse(bytes.toString('utf8'));
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
+    return parseJson(readFileSync(path));
   } catch {
     return null;
   }
+}
+
+function parseJson(bytes: Buffer): Record<string, unknown> | null {
+  if (bytes.length > MAX_CONFIG_BYTES) return null;
+  const value: unknown = JSON.parse(bytes.toString('utf8'));
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
 }
 
 function isReadable(path: string): boolean {

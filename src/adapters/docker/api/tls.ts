@@ -1,8 +1,10 @@
 // Loads the certificates for an engine behind TLS, and recognises a failed handshake.
-import { existsSync, readFileSync, statSync } from 'node:fs';
+
 import { join } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
+import { pathExists } from '../../files/disk-calls.ts';
+import { readSmallBytes } from '../../files/small-file.ts';
 import type { EngineHost } from './endpoint.ts';
 
 const MAX_PEM_BYTES = 1024 * 1024;
@@ -12,19 +14,22 @@ export interface TlsOptions {
 }
 
 /** As in the Docker CLI, ca.pem is required and the client certificate is optional. */
-export function readTlsOptions({ url, certificates, node = 'local' }: EngineHost): TlsOptions {
+export async function readTlsOptions({ url, certificates, node = 'local' }: EngineHost): Promise<TlsOptions> {
   if (certificates === null) return {};
-  const read = (name: string): Buffer => {
-    const path = join(certificates, name);
-    const stats = statSync(path);
-    if (!stats.isFile() || stats.size === 0 || stats.size > MAX_PEM_BYTES)
-      throw new Error(`${name} is not a PEM file of at most 1 MiB`);
-    return readFileSync(path);
+  const read = async (name: string): Promise<Buffer> => {
+    const pem = await readSmallBytes(
+      join(certificates, name),
+      MAX_PEM_BYTES,
+      (reason) => new Error(`${name} ${reason}`),
+    );
+    if (pem.length === 0) throw new Error(`${name} is empty`);
+    return pem;
   };
+  const has = (name: string): Promise<boolean> => pathExists(join(certificates, name));
   try {
-    const hasClientCertificate = ['cert.pem', 'key.pem'].some((name) => existsSync(join(certificates, name)));
-    const client = hasClientCertificate ? { cert: read('cert.pem'), key: read('key.pem') } : {};
-    return { secureContext: createSecureContext({ ca: read('ca.pem'), ...client }) };
+    const hasClientCertificate = (await has('cert.pem')) || (await has('key.pem'));
+    const client = hasClientCertificate ? { cert: await read('cert.pem'), key: await read('key.pem') } : {};
+    return { secureContext: createSecureContext({ ca: await read('ca.pem'), ...client }) };
   } catch (cause) {
     throw new Fault(
       'ENGINE_UNREACHABLE',

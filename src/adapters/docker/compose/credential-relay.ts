@@ -44,7 +44,7 @@ export async function withCredentialRelay<T>(
   options: CredentialRelayOptions,
   work: (folder: string | null) => Promise<T>,
 ): Promise<T> {
-  const helpers = listConfiguredHelpers(options.environment);
+  const helpers = await listConfiguredHelpers(options.environment);
   if (helpers.size === 0) return work(null);
   const folder = await mkdtemp(join(tmpdir(), 'windlass-relay-'));
   const finished = new AbortController();
@@ -71,8 +71,8 @@ export async function withCredentialRelay<T>(
   }
 }
 
-function listConfiguredHelpers(environment: Environment): ReadonlySet<string> {
-  const { credsStore, credHelpers } = readDockerConfig(getDockerConfigDir(environment));
+async function listConfiguredHelpers(environment: Environment): Promise<ReadonlySet<string>> {
+  const { credsStore, credHelpers } = await readDockerConfig(getDockerConfigDir(environment));
   const names: readonly unknown[] = [credsStore, ...Object.values(credHelpers ?? {})];
   return new Set(names.filter((name): name is string => typeof name === 'string' && HELPER_NAME.test(name)));
 }

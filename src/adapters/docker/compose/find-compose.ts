@@ -1,7 +1,9 @@
 // Locates the Docker Compose plugin, or the Docker CLI as a fallback.
-import { accessSync, constants, existsSync } from 'node:fs';
+
+import { constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { pathExists } from '../../files/disk-calls.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from '../api/endpoint.ts';
 
 export interface ComposeProgram {
@@ -23,37 +25,24 @@ export async function findComposeProgram(environment: Environment): Promise<Comp
   const searchPath = (environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin')
     .split(delimiter)
     .filter((folder) => folder !== '');
-  const docker = findExecutable('docker', searchPath);
+  const docker = await findExecutable('docker', searchPath);
   if (docker !== null) return { program: docker, prefixArgs: ['compose'] };
   throw new Fault('COMPOSE_MISSING', 'neither the Docker Compose plugin nor the docker client is installed', {
-    data: { folders: listPluginFolders(environment) },
+    data: { folders: await listPluginFolders(environment) },
   });
 }
 
 export const findPlugin = async (name: string, environment: Environment): Promise<string | null> =>
-  findExecutable(name, listPluginFolders(environment));
+  findExecutable(name, await listPluginFolders(environment));
 
 /** Lists the folders in the order in which the Docker CLI searches them. */
-function listPluginFolders(environment: Environment): readonly string[] {
+async function listPluginFolders(environment: Environment): Promise<readonly string[]> {
   const configDir = getDockerConfigDir(environment);
-  const extra = readDockerConfig(configDir)['cliPluginsExtraDirs'];
+  const extra = (await readDockerConfig(configDir))['cliPluginsExtraDirs'];
   return [...(Array.isArray(extra) ? extra.map(String) : []), join(configDir, 'cli-plugins'), ...PLUGIN_DIRECTORIES];
 }
 
-/** Synchronous, because each run of Compose searches again and a call takes microseconds. */
-function findExecutable(name: string, folders: readonly string[]): string | null {
-  for (const folder of folders) {
-    const path = join(folder, name);
-    if (existsSync(path) && isExecutable(path)) return path;
-  }
+async function findExecutable(name: string, folders: readonly string[]): Promise<string | null> {
+  for (const folder of folders) if (await pathExists(join(folder, name), constants.X_OK)) return join(folder, name);
   return null;
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }

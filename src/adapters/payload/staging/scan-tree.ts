@@ -1,11 +1,13 @@
 // Lists the entries of a folder in the order of `tar --sort=name`, with the inode fields that reveal a change.
-import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
+
+import type { BigIntStats } from 'node:fs';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { Fault } from '../../../core/fault.ts';
+import { openTreeReader } from '../../files/tree-reader.ts';
 
 /** Each entry takes about 1 KiB of memory until the backup ends. */
 export const MAX_ENTRIES = 250_000;
-/** Synchronous calls are several times faster than the thread pool, so the scan uses them in short slices. */
+/** The reader's calls may be synchronous, so the scan works in short slices. */
 const SLICE_MS = 10;
 /** A tar entry has a header, an extended header with its records, and padding. */
 const ENTRY_OVERHEAD_BYTES = 1792;
@@ -40,6 +42,7 @@ export const getVersion = (stats: BigIntStats): string =>
 export async function scanTree(root: string, exclude: readonly string[], signal: AbortSignal): Promise<Scan> {
   const excluded = exclude.flatMap(compileGlob);
   const entries = new Map<string, ScannedEntry>();
+  const tree = await openTreeReader(root);
   const pending = ['.'];
   let device: bigint | undefined;
   let tarBytes = 0;
@@ -52,7 +55,7 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
       sliceEndMs = performance.now() + SLICE_MS;
     }
     const path = toHostPath(root, name);
-    const stats = unlessVanished(() => lstatSync(path, { bigint: true }));
+    const stats = await tree.lstat(path).catch(nullIfVanished);
     if (!stats) continue;
     device ??= stats.dev;
     if (stats.dev !== device) throw new Fault('PAYLOAD_NO_WAY', 'it contains another file system');
@@ -69,7 +72,7 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
     tarBytes += ENTRY_OVERHEAD_BYTES + (stats.isFile() ? Math.min(Number(stats.size), Number(stats.blocks) * 512) : 0);
     newestChangeMs = Math.max(newestChangeMs, Number(stats.ctimeMs));
     if (!isDirectory) continue;
-    const children = unlessVanished(() => readdirSync(path, 'latin1')) ?? [];
+    const children = (await tree.list(path).catch(nullIfVanished)) ?? [];
     for (const child of children.sort().reverse()) {
       const childName = `${name}/${child}`;
       if (!excluded.some((pattern) => pattern.test(childName))) pending.push(childName);
@@ -79,14 +82,9 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
   return { entries, device, tarBytes, newestChangeMs };
 }
 
-function unlessVanished<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
-    throw error;
-  }
+function nullIfVanished(error: NodeJS.ErrnoException): null {
+  if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return null;
+  throw error;
 }
 
 /** Only saves work: tar applies every glob again, including those with brackets or escapes, which are skipped here. */

@@ -1,10 +1,12 @@
 // Copies a folder as a tar while its services run, and replaces the entries that changed once they have stopped. GNU tar
 // writes every header, so the result is the same stream that it would have written from the stopped folder.
-import { constants, lstatSync } from 'node:fs';
+
+import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { decodeName } from '../../../core/archive/tar-header.ts';
 import { type TarLayout, TarListing } from '../../../core/archive/tar-listing.ts';
 import { Fault } from '../../../core/fault.ts';
+import { openTreeReader } from '../../files/tree-reader.ts';
 import { cleanEnvironment, type Programs } from '../../process/run.ts';
 import { buildTarCreateArguments, readTar, TAR_ENVIRONMENT } from '../tar-command.ts';
 import { patchFile, type Range } from './patch-file.ts';
@@ -74,7 +76,7 @@ export class StagedTar {
     const names = [...changed].map(({ name }) => name).filter((name) => !patched.has(name));
     const recopied =
       names.length === 0 ? new Map<string, SpooledEntry>() : await this.#spool.appendTar(this.#runTar(names, signal));
-    assertUnchanged(root, entries, changed);
+    await assertUnchanged(root, entries, changed);
     const parts: (Range | number)[] = [];
     for (const entry of entries.values()) {
       const key = toKey(entry.name);
@@ -201,7 +203,12 @@ const createChangedFault = (name: string): Fault =>
   new Fault('PAYLOAD_CHANGED', `${toKey(name)} changed although the services are quiesced`);
 
 /** Includes the parent directories, because replacing one with a symlink would redirect a read by path. */
-function assertUnchanged(root: string, entries: Scan['entries'], changed: ReadonlySet<ScannedEntry>): void {
+async function assertUnchanged(
+  root: string,
+  entries: Scan['entries'],
+  changed: ReadonlySet<ScannedEntry>,
+): Promise<void> {
+  const tree = await openTreeReader(root);
   const checked = new Set<string>();
   for (const entry of changed)
     for (
@@ -210,7 +217,7 @@ function assertUnchanged(root: string, entries: Scan['entries'], changed: Readon
       name = name.slice(0, Math.max(0, name.lastIndexOf('/')))
     ) {
       checked.add(name);
-      const version = getVersion(lstatSync(toHostPath(root, name), { bigint: true }));
+      const version = getVersion(await tree.lstat(toHostPath(root, name)));
       if (version !== entries.get(name)?.version) throw createChangedFault(name);
     }
 }

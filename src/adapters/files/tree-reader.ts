@@ -1,0 +1,44 @@
+// Reads the entries of a large folder. Synchronous calls are eight times faster, which shortens the downtime of a
+// backup, but they are safe only on the disk of the state directory.
+import { accessSync, type BigIntStats, constants, lstatSync, readdirSync } from 'node:fs';
+import { access, lstat, readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { isStrictlyWithin } from '../../core/paths.ts';
+import { getStateDirectory, isDiskTimeout, readFromDisk } from './disk-calls.ts';
+
+/** Each character of a listed name is one byte. A long walk must yield to the event loop itself. */
+export interface TreeReader {
+  lstat(path: Buffer): Promise<BigIntStats>;
+  list(path: Buffer): Promise<string[]>;
+  assertReadable(path: Buffer): Promise<void>;
+}
+
+const ON_STATE_DISK: TreeReader = {
+  lstat: async (path) => lstatSync(path, { bigint: true }),
+  list: async (path) => readdirSync(path, 'latin1'),
+  assertReadable: async (path) => accessSync(path, constants.R_OK),
+};
+
+const ON_OTHER_DISK: TreeReader = {
+  lstat: (path) => readFromDisk(path.toString(), () => lstat(path, { bigint: true })),
+  list: (path) => readFromDisk(path.toString(), () => readdir(path, 'latin1')),
+  assertReadable: (path) => readFromDisk(path.toString(), () => access(path, constants.R_OK)),
+};
+
+export async function openTreeReader(root: string): Promise<TreeReader> {
+  try {
+    return (await isAllOnStateDisk(root)) ? ON_STATE_DISK : ON_OTHER_DISK;
+  } catch (error) {
+    if (isDiskTimeout(error)) throw error;
+    return ON_OTHER_DISK;
+  }
+}
+
+async function isAllOnStateDisk(root: string): Promise<boolean> {
+  const stateDir = getStateDirectory();
+  if (stateDir === null) return false;
+  const [path, { dev }] = await readFromDisk(root, async () => [await realpath(root), await stat(root)] as const);
+  // A link on the way may lie on another disk, and the kernel escapes some characters of a mount point.
+  if (path !== root || /[\s\\]/.test(path) || dev !== (await stat(stateDir)).dev) return false;
+  const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');
+  return !mounts.some((line) => isStrictlyWithin(line.split(' ')[4] ?? '', path));
+}
