@@ -1,11 +1,12 @@
-// Pauses the resyncs while a new commit is on its way to the engine, because they share one thread with it.
+// Pauses the resyncs until a new commit's containers have started, because they share the thread and the engine with it.
 import { setImmediate } from 'node:timers/promises';
 import { waitAtMost } from '../core/async/race.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Clock } from '../ports/clock.ts';
 
 /** Work that takes longer is waiting for a remote, an image or a hook, and does not need the thread. */
-const MAX_HEAD_START_MS = 500;
+const MAX_FETCH_MS = 500;
+const MAX_DEPLOY_MS = 1_000;
 /** How many stacks a resync handles between two pauses. */
 const SLICE_SIZE = 16;
 
@@ -21,7 +22,7 @@ export class HeadStart {
 
   /** A fetch pauses running resyncs, but does not delay the start of one. */
   giveToFetch<T>(fetch: Promise<T>): Promise<T> {
-    this.#track(this.#fetches, fetch);
+    this.#track(this.#fetches, fetch, MAX_FETCH_MS);
     return fetch;
   }
 
@@ -34,6 +35,7 @@ export class HeadStart {
     this.#track(
       this.#deploys,
       stacks.then((names) => Promise.all(names.map(waitForEnd))),
+      MAX_DEPLOY_MS,
     );
   }
 
@@ -42,10 +44,10 @@ export class HeadStart {
     this.#stacks.delete(stack);
   }
 
-  /** From the converge step on, a deploy waits for the engine and needs no head start. */
+  /** After the converge step, a deploy only waits and needs no head start. */
   observe(stack: string): Observer {
     return {
-      onStepStart: (_phase, _target, step) => {
+      onStepEnd: (_phase, _target, step) => {
         if (step === 'converge') this.end(stack);
       },
     };
@@ -67,8 +69,8 @@ export class HeadStart {
     }
   }
 
-  #track(pending: Set<Promise<unknown>>, work: Promise<unknown>): void {
-    const ended = waitAtMost(this.#clock, MAX_HEAD_START_MS, Promise.allSettled([work]));
+  #track(pending: Set<Promise<unknown>>, work: Promise<unknown>, maxMs: number): void {
+    const ended = waitAtMost(this.#clock, maxMs, Promise.allSettled([work]));
     pending.add(ended);
     void ended.then(() => pending.delete(ended));
   }

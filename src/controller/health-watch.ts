@@ -5,6 +5,7 @@ import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import { ignoreFault } from '../core/fault.ts';
+import { listStacksOnNode } from '../core/spec/fleet-index.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
 import { addCrash } from '../core/status/crashes.ts';
@@ -16,6 +17,7 @@ import { findStoppingOperation } from '../operations/reconcile/intended-stops.ts
 import { readHealthChecks } from '../operations/reconcile/read-health-checks.ts';
 import { getJudgements, updateHealth } from '../operations/reconcile/update-health.ts';
 import { isTemporaryStack } from '../state/synthetic-commits.ts';
+import { listUndeclaredApplied } from '../state/undeclared-stacks.ts';
 import type { NodeScope } from './scope.ts';
 
 const ROUND_MS = 1_000;
@@ -52,9 +54,9 @@ export class HealthWatch {
 
   /** For a single pass, which watches nothing: judges the stacks that it has missed, and explains the outages. */
   async checkOnce(): Promise<void> {
-    const { deps } = this.#scope;
+    const { deps, node } = this.#scope;
     const isDue = (stack: string): boolean =>
-      !getJudgements(deps).has(stack) || Boolean(readHealthRecord(deps, stack).outage);
+      !getJudgements(deps, node).has(stack) || Boolean(readHealthRecord(deps, stack).outage);
     await this.#check(() => this.#listStacks().filter(isDue));
     await Promise.all(this.#explaining.values());
   }
@@ -105,14 +107,19 @@ export class HealthWatch {
   }
 
   #listStacks(): readonly string[] {
-    const { deps, owns } = this.#scope;
-    return deps.store.allApplied().flatMap(({ stack }) => (owns(stack) ? [stack] : []));
+    const { deps, revision, node, owns } = this.#scope;
+    const fleet = revision.snapshot?.fleet;
+    if (!fleet) return deps.store.allApplied().flatMap(({ stack }) => (owns(stack) ? [stack] : []));
+    // Each node asks at every resync, so this must not read the records of the whole fleet.
+    const others = [...fleet.broken.keys(), ...listUndeclaredApplied(deps.store, fleet).map(({ stack }) => stack)];
+    const stacks = [...listStacksOnNode(fleet, node).map(({ name }) => name), ...others.filter(owns)];
+    return stacks.filter((stack) => deps.store.applied(stack) !== null);
   }
 
   #takeDue(): readonly string[] {
-    const { deps, owns } = this.#scope;
+    const { deps, node } = this.#scope;
     const nowMs = deps.clock.nowMs();
-    const judgements = getJudgements(deps);
+    const judgements = getJudgements(deps, node);
     const due = new Set<string>();
     for (const [stack, { firstMs, lastMs }] of this.#changes) {
       if (Math.abs(nowMs - firstMs) < CHANGE_DELAY_MS) continue;
@@ -120,7 +127,7 @@ export class HealthWatch {
       if ((judgements.get(stack)?.atMs ?? 0) <= lastMs) due.add(stack);
     }
     for (const [stack, { atMs, isProvisional }] of judgements) {
-      if (!isProvisional || !owns(stack)) continue;
+      if (!isProvisional) continue;
       // Frequent reconciles keep the judgement fresh, but neither log nor explain an outage.
       const lastMs = readHealthRecord(deps, stack).outage ? (this.#checkedAtMs.get(stack) ?? 0) : atMs;
       if (Math.abs(nowMs - lastMs) >= RECHECK_MS) due.add(stack);
@@ -131,11 +138,11 @@ export class HealthWatch {
 
   /** Never throws. The node's monitor reports an engine that does not answer, and resyncs when it is back. */
   async #check(select: () => readonly string[]): Promise<void> {
-    const { deps, ctx, reporter, stop } = this.#scope;
+    const { deps, ctx, reporter, stop, node } = this.#scope;
     try {
       const stacks = select();
       const deployed = stacks.filter((stack) => this.#findApplied(stack));
-      for (const stack of stacks) if (!deployed.includes(stack)) getJudgements(deps).delete(stack);
+      for (const stack of stacks) if (!deployed.includes(stack)) getJudgements(deps, node).delete(stack);
       // Another manager may stand in for a Swarm.
       if (deployed.length === 0 || (this.#hasOutage() && !ctx.observer.usesSwarm())) return;
       const desired = deployed.flatMap((stack) => this.#findApplied(stack)?.desired ?? []);

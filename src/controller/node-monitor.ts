@@ -109,8 +109,10 @@ export class NodeMonitor {
     if (this.#isResyncDeferred) return;
     this.#isResyncDeferred = true;
     const deadlineMs = deps.clock.nowMs() + MAX_BURST_WAIT_MS;
-    while (queue.countBusy(node) >= MIN_BURST_STACKS && deps.clock.nowMs() < deadlineMs && !stop.aborted)
-      await deps.clock.sleep(BURST_CHECK_MS, stop).catch(() => {});
+    const pause = (): Promise<void> => deps.clock.sleep(BURST_CHECK_MS, stop).catch(() => {});
+    // Replacing a single container already causes several events.
+    if (queue.countBusy(node) > 0) await pause();
+    while (queue.countBusy(node) >= MIN_BURST_STACKS && deps.clock.nowMs() < deadlineMs && !stop.aborted) await pause();
     this.#isResyncDeferred = false;
     await resync(trigger);
   }

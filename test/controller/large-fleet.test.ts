@@ -52,6 +52,17 @@ it('lists the containers of other stacks only to resync, and not to update or he
   expect(listWhole()).toEqual([]);
 });
 
+it('resyncs once for the network events of one deploy', async () => {
+  fleet.push(declare('first', ''));
+  await fleet.start();
+  await fleet.until({ first: READY });
+  await fleet.wait(5_000);
+  const resyncs = vi.spyOn(Resync.prototype, 'run');
+  fleet.push(declare('second', '', `${compose()}    networks: [a, b]\nnetworks: { a: {}, b: {} }\n`));
+  await fleet.wait(10_000);
+  expect(resyncs.mock.calls.filter(([trigger]) => trigger.startsWith('network'))).toHaveLength(1);
+});
+
 it('resyncs after a network event although many stacks stay busy', async () => {
   fleet.push(declare('first', 'node: attic'));
   await fleet.start();

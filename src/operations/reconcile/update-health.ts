@@ -3,6 +3,7 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { findObservationFault } from '../../core/diff/partial-observation.ts';
 import type { FaultCode } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { buildCondition } from '../../core/status/compute-status.ts';
 import { describeHealth } from '../../core/status/derived-conditions.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
@@ -22,12 +23,13 @@ export interface Judgement {
   readonly isProvisional: boolean;
 }
 
-const judgements = new WeakMap<State, Map<string, Judgement>>();
+const judgements = new WeakMap<State, Map<string, Map<string, Judgement>>>();
 
-/** The last judgement of each stack in this process. */
-export function getJudgements({ state }: Pick<Dependencies, 'state'>): Map<string, Judgement> {
-  const known = judgements.get(state) ?? new Map<string, Judgement>();
-  judgements.set(state, known);
+/** The last judgement of each of a node's stacks in this process. */
+export function getJudgements({ state }: Pick<Dependencies, 'state'>, node: string): Map<string, Judgement> {
+  const byNode = judgements.get(state) ?? new Map<string, Map<string, Judgement>>();
+  const known = byNode.get(node) ?? new Map<string, Judgement>();
+  judgements.set(state, byNode.set(node, known));
   return known;
 }
 
@@ -45,7 +47,8 @@ export function assessRunningStack(
   const { observed } = index;
   if (!applied || findObservationFault(observed, applied) || (applied.runtime === 'swarm' && !observed.swarm))
     return null;
-  const last = getJudgements(deps).get(stack);
+  const known = getJudgements(deps, getNodeName(stack));
+  const last = known.get(stack);
   // An evaluation can take long, and must not bring back what a later observation has ended.
   const isOutdated = last && observed.atMs < last.atMs && last.atMs <= deps.clock.nowMs() && last.atMs > applied.atMs;
   if (isOutdated) return last.health;
@@ -56,7 +59,7 @@ export function assessRunningStack(
   const health = { ...verdict.health, detail: deps.redact(verdict.health.detail) };
   updateHealthRecord(deps, stack, record);
   const owesEvent = record.outage ? !record.outage.hasLasted : record.hasEvent === true && health.state === 'healthy';
-  getJudgements(deps).set(stack, { health, atMs: observed.atMs, isProvisional: isProvisional || owesEvent });
+  known.set(stack, { health, atMs: observed.atMs, isProvisional: isProvisional || owesEvent });
   return health;
 }
 
