@@ -115,8 +115,9 @@ export class EngineObserver {
     const cluster = this.usesSwarm() ? this.#swarm.tryObserve() : null;
     try {
       const current = await this.#engine.observe(options);
-      const observed = this.#last ? shareUnchanged(this.#last, current) : current;
-      this.#last = observed.onlyProjects ? { ...observed, containers: this.#last?.containers ?? [] } : observed;
+      const last = this.#last ?? current;
+      const observed = shareUnchanged(current.onlyProjects ? { ...last, containers: [] } : last, current);
+      this.#last = current.onlyProjects ? { ...observed, containers: last.containers } : observed;
       return indexObserved({ ...observed, ...(await cluster) });
     } catch (error) {
       const isOutage = error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
