@@ -16,3 +16,12 @@ export interface Listing {
   /** Tree IDs by folder path. The root's path is empty. */
   readonly trees: ReadonlyMap<string, string>;
 }
+
+const entriesByPath = new WeakMap<Listing, ReadonlyMap<string, readonly TreeEntry[]>>();
+
+/** Every stack looks some paths up, so a search of all entries would take quadratic time for a fleet. */
+export function listEntriesAt(listing: Listing, path: string): readonly TreeEntry[] {
+  const byPath = entriesByPath.get(listing) ?? Map.groupBy(listing.entries, (entry) => entry.path);
+  entriesByPath.set(listing, byPath);
+  return byPath.get(path) ?? [];
+}

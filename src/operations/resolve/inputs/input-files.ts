@@ -15,6 +15,7 @@ import {
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
 import { replaceTokens } from '../../../core/render/secrets/token.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
+import { listEntriesAt } from '../../../core/state/listing.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
 import { isInNodeOverlay } from '../../overlay/paths.ts';
 import type { Resolution } from '../resolution.ts';
@@ -76,7 +77,7 @@ export async function readInputFile(
 
   const { overlay } = deps.hostFiles;
   let hostPath = overlay === null ? null : join(overlay, path);
-  const omitted = snapshot.listing.entries.find((candidate) => candidate.path === path);
+  const [omitted] = listEntriesAt(snapshot.listing, path);
   if (omitted?.mode === '120000' && problem) {
     const target = await tracked.readText(omitted.oid);
     if (target.startsWith('/')) hostPath = target;

@@ -2,12 +2,13 @@
 import { posix } from 'node:path';
 import { isNode, type Node, parseAllDocuments, visit } from 'yaml';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { listEntriesAt } from '../../../core/state/listing.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 
 /** Stages and returns the archived host file at a repository path; null if there is none. */
 export async function stageSealed({ snapshot, deps, staged }: Resolution, path: string): Promise<Uint8Array | null> {
-  const entry = snapshot.listing.entries.find((candidate) => candidate.isSealed && candidate.path === path);
+  const entry = listEntriesAt(snapshot.listing, path).find(({ isSealed }) => isSealed);
   if (!entry) return null;
   const bytes = await deps.source.blob(entry.oid, MAX_PROJECT_FILE_BYTES);
   staged.set(path, bytes);
