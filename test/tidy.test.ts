@@ -49,6 +49,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['archive'],
   ['backup'],
   ['restore'],
+  ['rehearse'],
   ['requests'],
   ['published', 'self-backup'],
   ['preview', 'pull-requests'],
@@ -306,7 +307,7 @@ describe('source layout', () => {
   it.each([
     ['.appendEvent(', ['state/event-bus.ts']],
     // The drill's call guards synchronous work, which needs no abort signal.
-    ['acquireLeases(', ['operations/guards/with-leases.ts', 'operations/restore/drill/drill.ts', 'state/leases.ts']],
+    ['acquireLeases(', ['operations/guards/with-leases.ts', 'operations/restore/drill/clean-up.ts', 'state/leases.ts']],
     // Everything else takes its leases through the gate. Requests own the states that the gate checks.
     [
       'withLeases(',
@@ -317,7 +318,7 @@ describe('source layout', () => {
         'operations/requests/execute-request.ts',
         'operations/restore/clone/move-to-node.ts',
         'operations/restore/clone/move.ts',
-        'operations/restore/drill/drill.ts',
+        'operations/restore/drill/drill-lease.ts',
         'operations/restore/transfer-hooks.ts',
       ],
     ],

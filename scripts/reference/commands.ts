@@ -14,6 +14,7 @@ const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> 
   [EXIT.declined]: 'the confirmation was declined',
   [EXIT.refused]: 'refused by trust or policy',
   [EXIT.locked]: 'another process holds the lock',
+  [EXIT.inconclusive]: 'a rehearsal could not run, or had no data to run on',
 };
 
 const OTHER_TITLE = 'More commands';

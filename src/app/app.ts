@@ -3,6 +3,7 @@
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { createRehearseAction } from '../operations/rehearse/gate.ts';
 import { acceptArchiveStore } from './backups/accept.ts';
 import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
@@ -19,6 +20,7 @@ import { diffStack } from './deployments/diff.ts';
 import { previewPlan } from './deployments/preview.ts';
 import { confirmPrune, reviewPrune } from './deployments/prune-review.ts';
 import { reconcileNow } from './deployments/reconcile.ts';
+import { rehearseStack } from './deployments/rehearse.ts';
 import { resolveFiles } from './deployments/resolve-files.ts';
 import { rollBackStack } from './deployments/rollback.ts';
 import { expose, exposeDetailed, exposeUnredacted } from './expose.ts';
@@ -93,6 +95,7 @@ export class App {
   constructor(deps: Dependencies) {
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    ctx.rehearseUpdate = createRehearseAction(ctx);
     this.withoutFetching = () => new App({ ...deps, source: useLastFetch(deps.source) });
     this.serving = createServingService(ctx);
     this.stacks = {
@@ -127,6 +130,7 @@ export class App {
       diff: exposeDetailed(ctx, diffStack),
       apply: exposeDetailed(ctx, thenPublish(apply)),
       reconcile: exposeDetailed(ctx, thenPublish(reconcileNow)),
+      rehearse: expose(ctx, rehearseStack),
       rollback: exposeDetailed(ctx, rollBackStack),
       previewPrune: exposeDetailed(ctx, reviewPrune),
       prune: exposeDetailed(ctx, thenPublish(confirmPrune)),

@@ -117,6 +117,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       bundled: readBundledApps(),
       ...(options.secrets?.stores && { secretSchemes: Object.keys(options.secrets.stores).sort() }),
       ...(options.hostAccess && { hostAccess: options.hostAccess }),
+      ...(options.rehearsals && { rehearsals: options.rehearsals }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       commitUrlPrefix: findCommitUrlPrefix(options.source.url, options.forge),

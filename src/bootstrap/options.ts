@@ -7,6 +7,7 @@ import type { ForgeAddress } from '../core/forge/address.ts';
 import type { HostAccessPolicy } from '../core/host-access/policy.ts';
 import type { HeartbeatSettings, ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Controller, SecretStore } from '../core/spec/kinds/controller.ts';
+import type { RehearsalLimits } from '../core/status/rehearsal.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
@@ -72,6 +73,7 @@ export interface DependencyOptions {
   readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly hostAccess?: HostAccessPolicy;
+  readonly rehearsals?: RehearsalLimits;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
   readonly heartbeat?: HeartbeatSettings;

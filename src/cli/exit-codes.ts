@@ -4,7 +4,16 @@ import type { PlanOutline } from '../app/deployments/plan-outline.ts';
 import type { PassProblem } from '../app/system/run-controller.ts';
 import type { Fault } from '../core/fault.ts';
 
-export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, refused: 5, locked: 6 } as const;
+export const EXIT = {
+  done: 0,
+  failed: 1,
+  changes: 2,
+  usage: 3,
+  declined: 4,
+  refused: 5,
+  locked: 6,
+  inconclusive: 7,
+} as const;
 
 const FAULT_EXITS: Partial<Record<Fault['code'], number>> = {
   LOCK_HELD: EXIT.locked,

@@ -131,6 +131,8 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   OutsideWindow: "changes wait for the stack's next deploy window",
   PruneGuarded: 'too many stacks were removed from git at once; review and confirm with `windlass prune`',
   HookFailed: 'a hook action failed',
+  RehearsalFailed: 'the update failed on a copy of the data, so the stack keeps its deployed version',
+  RehearsalInconclusive: 'the update could not be tried on a copy of the data, so the stack keeps its deployed version',
   RestoreFailed:
     'services that a hook scaled could not be restored to their replica counts; the operator must intervene',
   RolledBack: 'an older revision is running after a failed deploy or manual rollback, until the stack changes in git',

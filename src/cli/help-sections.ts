@@ -15,6 +15,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
     title: 'Deploy',
     rows: [
       { names: ['plan', 'diff'], summary: 'show what a deploy would change, or one stack in detail' },
+      'rehearse',
       'apply',
       'run',
       'reconcile',

@@ -14,6 +14,7 @@ import { command as diff } from './commands/deploy/diff.ts';
 import { command as plan } from './commands/deploy/plan.ts';
 import { command as prune } from './commands/deploy/prune.ts';
 import { command as reconcile } from './commands/deploy/reconcile.ts';
+import { command as rehearse } from './commands/deploy/rehearse.ts';
 import { command as resolve } from './commands/deploy/resolve.ts';
 import { command as rollback } from './commands/deploy/rollback.ts';
 import { command as run } from './commands/deploy/run.ts';
@@ -78,6 +79,7 @@ export const COMMANDS: readonly Command[] = [
   logs,
   suspend,
   resume,
+  rehearse,
   rollback,
   resolve,
   prune,

@@ -13,7 +13,8 @@ import type { Dependencies } from '../operations/dependencies.ts';
 import { fenceDependencies } from '../operations/fenced-ports.ts';
 import { closeRunsAtStartup } from '../operations/guards/interrupted-runs.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
-import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
+import { createRehearseAction } from '../operations/rehearse/gate.ts';
+import { abandonInterruptedDrills } from '../operations/restore/drill/clean-up.ts';
 import { ControllerLease } from '../state/controller-lease.ts';
 import { runUnderOnly } from '../state/lease-scope.ts';
 import { isLocked } from '../state/leases.ts';
@@ -99,6 +100,7 @@ export class Controller {
     const deps = fenceDependencies(options.deps);
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    ctx.rehearseUpdate = createRehearseAction(ctx);
     this.#lease = new ControllerLease(deps);
     const headStart = new HeadStart(deps.clock);
     const queue: Queue = new Queue({

@@ -3,7 +3,8 @@
 
 import { asFault } from '../core/fault.ts';
 import { listInDeployOrder } from '../core/spec/fleet-index.ts';
-import { cleanUpInterruptedDrills, drill } from '../operations/restore/drill/drill.ts';
+import { cleanUpInterruptedDrills } from '../operations/restore/drill/clean-up.ts';
+import { drill } from '../operations/restore/drill/drill.ts';
 import { isDrillDue, updateDrillBackoff } from '../operations/restore/drill/drill-schedule.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { BackupScheduleOptions } from './backup-schedule.ts';
@@ -65,6 +66,7 @@ export class DrillSchedule {
       const result = await drill(ctx, name, {
         signal,
         trigger: 'schedule',
+        turn: 'yield',
         note: (line) => log({ level: 'info', stack: name, message: line }),
       });
       updateDrillBackoff(ctx, name, null);
@@ -76,7 +78,7 @@ export class DrillSchedule {
       });
     } catch (error) {
       const fault = asFault(error, 'RESTORE_FAILED');
-      // The drill was cancelled, or a manual drill is running. It stays due.
+      // The drill was cancelled, or a manual drill or a rehearsal is running. It stays due.
       if (signal.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
       updateDrillBackoff(ctx, name, fault);
       log({ level: 'error', stack: name, reason: 'DrillFailed', message: ctx.deps.redact(fault.message) });

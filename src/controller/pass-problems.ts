@@ -85,7 +85,8 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = deps.store.runs({ stack, outcome: 'failed', limit: 1 });
-  if (run && run.startedAtMs >= startedAtMs)
+  // A rehearsal that has stopped a deploy shows in the conditions.
+  if (run && run.startedAtMs >= startedAtMs && run.operation !== 'rehearsal')
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;
 }

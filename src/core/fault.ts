@@ -320,6 +320,18 @@ export const FAULTS = {
     retry: 'manual',
     help: 'fix what prevents the services from scaling back; `windlass apply` or the controller then restores their replica counts',
   },
+  REHEARSAL_FAILED: {
+    retry: 'retry',
+    help: 'the live stack is unchanged; push a fix or a revert, or repair the data, take a new backup and run `windlass reconcile STACK`',
+  },
+  REHEARSAL_INCONCLUSIVE: {
+    retry: 'retry',
+    help: 'the live stack is unchanged; fix the cause, or deploy without the gate: give the stack the action `rehearse: true` with `on_failure: continue`',
+  },
+  REHEARSAL_NO_DATA: {
+    retry: 'manual',
+    help: 'check what `windlass backups coverage` lists for the stack, and take a new backup',
+  },
   PAYLOAD_MISSING: {
     retry: 'manual',
     help: 'the volume or folder to back up does not exist; correct its name, or deploy the stack first',

@@ -1,4 +1,5 @@
 // Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
+
 import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
 import { Fault } from '../core/fault.ts';
 import type { HttpCall } from '../core/hook/job.ts';
@@ -6,6 +7,7 @@ import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
 import { getRawField, parseRawJson, type RawEntry, type RawValue, stringifyRawJson } from '../core/render/raw-json.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
+import { confineJob } from '../core/state/sandbox.ts';
 import type { ContainerEngine } from '../ports/container-engine.ts';
 import type { HookPorts, HttpResponse } from '../ports/hooks.ts';
 import type { JobRunner } from '../ports/job-runner.ts';
@@ -156,20 +158,20 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
 
     async startJob({ name, owner, job }, signal) {
       const project = await loadJobProject(stack, job.service, signal);
+      const volumes = project.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes;
       const input = {
         name,
         owner,
         home: stack.home,
         ...project,
         service: job.service,
-        image: job.image,
+        ...confineJob(project.desired, { image: job.image, volumes }),
         entrypoint: job.entrypoint,
         command: job.command,
         user: job.user,
         workingDir: job.workingDir,
         environment: await stack.resolveSecrets(job.environment),
         networks: job.networks,
-        volumes: project.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
         ttlMs: job.ttlMs,
       };
       try {

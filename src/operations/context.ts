@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
+import type { Rehearsal } from '../core/status/rehearsal.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
@@ -10,6 +11,7 @@ import { fenceDependencies } from './fenced-ports.ts';
 import type { EngineObserver } from './nodes/engine-observer.ts';
 import { EffectiveRevisions } from './reconcile/effective-revision.ts';
 import { StackEvaluator } from './reconcile/evaluator.ts';
+import type { EvaluatedStack } from './resolve/evaluated-stack.ts';
 import { Resolver } from './resolve/resolver.ts';
 import { withSecretRedirects } from './restore/first-boot-secrets.ts';
 import { createNode, type Node } from './runtime/node.ts';
@@ -18,11 +20,23 @@ import { FleetReader } from './source/fleet-reader.ts';
 
 type CreateArchive = (stack: string, signal: AbortSignal) => Promise<void>;
 
+export type RehearseUpdate = (
+  update: EvaluatedStack,
+  options: {
+    readonly signal: AbortSignal;
+    readonly note: (line: string) => void;
+    readonly timeoutMs: number | null;
+    /** A result that passed is always reused. */
+    readonly reusesFailure: boolean;
+  },
+) => Promise<Rehearsal>;
+
 /** What the contexts of all nodes have in common. */
 interface SharedServices {
   readonly reader: FleetReader;
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
+  rehearseUpdate?: RehearseUpdate | undefined;
   /** The context from which `withPorts` derived these. */
   readonly unrouted?: OperationContext;
 }
@@ -60,6 +74,15 @@ export class OperationContext {
 
   set createArchive(createArchive: CreateArchive | null) {
     this.#shared.createArchive = createArchive;
+  }
+
+  /** Implements the hook action `rehearse` in the same way. */
+  get rehearseUpdate(): RehearseUpdate | undefined {
+    return this.#shared.rehearseUpdate;
+  }
+
+  set rehearseUpdate(rehearseUpdate: RehearseUpdate | undefined) {
+    this.#shared.rehearseUpdate = rehearseUpdate;
   }
 
   /** The names of all configured nodes. */

@@ -2,6 +2,7 @@
 
 import type { HostAccessPolicy } from '../core/host-access/policy.ts';
 import type { DeployWindow } from '../core/status/deploy-window.ts';
+import type { RehearsalLimits } from '../core/status/rehearsal.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Forge } from '../ports/forge.ts';
@@ -46,6 +47,8 @@ export interface Settings {
   readonly secretSchemes?: readonly string[];
   /** Absent if every stack may reach the host. */
   readonly hostAccess?: HostAccessPolicy;
+  /** Absent if the defaults apply. */
+  readonly rehearsals?: RehearsalLimits;
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */

@@ -5,7 +5,7 @@ const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: 
   values.map((value) => ('key' in value ? value.key : value.prefix));
 
 /** They describe this host's processes and deliveries, or belong with the ledger. */
-export const listUnsavedKeys = ({ controller, source, notify }: State): readonly string[] =>
+export const listUnsavedKeys = ({ controller, source, archive, notify }: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
     controller.pendingTriggers,
@@ -13,6 +13,7 @@ export const listUnsavedKeys = ({ controller, source, notify }: State): readonly
     controller.backupCopies,
     // A session that was ended after the backup must not come back.
     controller.sessions,
+    archive.drillClaims,
     source.statusPublication,
     source.statementIndexes,
     ...Object.values(notify),

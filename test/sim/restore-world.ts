@@ -238,7 +238,7 @@ export class RestoreWorld {
         const facts = {
           plainDigest: sha(`plain ${text}`),
           plainBytes: 10,
-          entries: { count: 1, digest: sha('entries') },
+          entries: { count: text === '' ? 1 : 2, digest: sha('entries') },
         };
         async function* stream(): AsyncGenerator<Uint8Array> {
           yield Buffer.from(text);
@@ -302,7 +302,7 @@ export class RestoreWorld {
       plainDigest: sha(`plain ${text}`),
       plainBytes: 10,
       blob: await this.blob(text),
-      entries: { count: 1, digest: sha('entries') },
+      entries: { count: text === '' ? 1 : 2, digest: sha('entries') },
       root: null,
       way: 'memory',
       notCaptured: [],

@@ -4,7 +4,7 @@ import { drill } from '../../operations/restore/drill/drill.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
 import type { Call, StackInput } from '../call.ts';
 
-/** Rehearses a restore of the newest archive of a stack. */
+/** Tests a restore of the newest archive of a stack. */
 export function drillStack(
   ctx: OperationContext,
   { stack }: StackInput,

@@ -16,6 +16,7 @@ import { parseHeartbeat } from './heartbeat.ts';
 import { parseHostAccess } from './host-access.ts';
 import { findControllerOverlay, parseEngine, parseNodes } from './nodes.ts';
 import { parseReceivers } from './notify.ts';
+import { parseRehearsals } from './rehearsals.ts';
 import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
 import { parseStatus } from './status.ts';
@@ -69,6 +70,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseTrust(config),
     ...parseHostAccess(config, textFlag(flags, 'config') ?? 'windlass.yaml'),
     ...parseArchives(config),
+    ...parseRehearsals(config),
     ...parseVault(config),
     ...parseReceivers(config),
     ...parseHeartbeat(config),

@@ -72,6 +72,18 @@ export const ACTION_KINDS = [
 /** Whether the action changes nothing while it runs, so that it may end at any moment. */
 export const isWait = ({ kind }: HookAction): boolean => kind === 'sleep' || kind === 'wait-healthy';
 
+export const isHttpAction = (action: HookAction): boolean =>
+  action.kind === 'http' || (action.kind === 'job' && action.job.context === 'http');
+
+export const withoutHttpActions = (actions: readonly HookAction[]): readonly HookAction[] =>
+  actions
+    .filter((action) => !isHttpAction(action))
+    .map((action) =>
+      action.kind === 'if'
+        ? { ...action, yes: withoutHttpActions(action.yes), no: withoutHttpActions(action.no) }
+        : action,
+    );
+
 /** Lists all actions depth-first, including those in the branches of an `if`. */
 export function flattenActions(actions: readonly HookAction[]): readonly HookAction[] {
   return actions.flatMap((action) =>

@@ -21,13 +21,18 @@ export function planActions(input: ActionLists): readonly HookAction[] {
 }
 
 function numberActions(input: ActionLists, declared: readonly Declared[], prefix: string): readonly HookAction[] {
-  return sortByWeight(declared).map((action, index) => buildAction(input, action, `${prefix}${index + 1}`));
+  // `rehearse` keeps its number, but it is a step of the deploy, which runs it before the files are written.
+  return sortByWeight(declared).flatMap((action, index) =>
+    'rehearse' in action ? [] : buildAction(input, action, `${prefix}${index + 1}`),
+  );
 }
 
 function sortByWeight(declared: readonly Declared[]): readonly Declared[] {
   // Array sort is stable: equal weights keep their order.
-  return [...declared].sort((left, right) => (left.weight ?? 0) - (right.weight ?? 0));
+  return [...declared].sort((left, right) => getWeight(left) - getWeight(right));
 }
+
+const getWeight = (action: Declared): number => ('weight' in action ? (action.weight ?? 0) : 0);
 
 /** Maps an action ID to its path in the unsorted declaration, for example `2/then/1` to `[0, 'then', 0]`. */
 export function findDeclaredPath(declared: readonly Declared[], id: string): readonly [number, ...(string | number)[]] {
@@ -40,7 +45,7 @@ export function findDeclaredPath(declared: readonly Declared[], id: string): rea
   return [index, branch, ...findDeclaredPath(branchActions ?? [], rest.join('/'))];
 }
 
-function buildAction(input: ActionLists, declared: Declared, id: string): HookAction {
+function buildAction(input: ActionLists, declared: Exclude<Declared, { rehearse: true }>, id: string): HookAction {
   const body = buildActionBody(input, declared, id);
   const job = body.kind === 'job' ? body.job : null;
   const phaseError = checkActionPhase(input.phase, body.kind, job?.context ?? null);

@@ -48,6 +48,13 @@ export interface Variant {
    * the listed projects, which are its sandboxed providers.
    */
   readonly enclosed?: readonly string[];
+  /** Set for the sandbox of a rehearsal, which also builds and updates. */
+  readonly rehearsal?: {
+    /** The limit of each container. */
+    readonly memoryBytes: number;
+    /** By service, the name of the image that the original builds, and the services that this build is based on. */
+    readonly builds?: Readonly<Record<string, { readonly image: string; readonly bases: readonly string[] }>>;
+  };
   /** Replaces shared and anonymous data with the project's own. */
   readonly private?: PrivateData;
   /** Replaces the placement constraints of Swarm services, by service. */

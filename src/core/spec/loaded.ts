@@ -98,6 +98,8 @@ export interface LoadedStack {
   readonly onFailure: OnFailure;
   /** What happens to a commit that cuts a service off from its data. `allow` also lets Swarm delete it. */
   readonly onDataLeft: 'refuse' | 'warn' | 'allow';
+  /** Whether updates are rehearsed and backed up first. A default of the fleet gives `with-backups`. */
+  readonly safeUpdates?: 'always' | 'with-backups';
   /** How long a deliberately stopped or paused container is left alone. */
   readonly healStoppedAfterMs: number;
   /** How often the controller runs a failing one-shot service or pre phase per revision. */

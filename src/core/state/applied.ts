@@ -68,6 +68,8 @@ export interface Attempt {
   readonly touched?: boolean;
   /** Set if this attempt replaced one of another desired state that had already changed containers. */
   readonly followsPartialDeploy?: boolean;
+  /** The archive that was taken for this update, before its hooks or containers could change the data. */
+  readonly backup?: string;
   /** How often a one-shot service or the pre phase has failed at this revision and digest. */
   readonly oneShotFailures?: number;
   /** By service. Each is stored before its update is sent to the Swarm. */

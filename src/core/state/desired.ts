@@ -3,6 +3,7 @@
 
 import type { MountSource } from '../render/mounts/mount-sources.ts';
 import type { DesiredSwarm, SwarmModel } from '../swarm/desired.ts';
+import type { Sandbox } from './sandbox.ts';
 
 /** A service's container, reduced to the values that are recorded after `up`. */
 export interface CreatedContainer {
@@ -208,8 +209,10 @@ export interface Desired {
   readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
-  /** For a copy of a stack, the folder that its jobs mount in place of each host path of the original. */
+  /** For a copy of a stack, the folder that its jobs mount in place of each path of the original. */
   readonly privatePaths?: Readonly<Record<string, string>>;
+  /** Present in the copy of a drill or rehearsal. */
+  readonly sandbox?: Sandbox;
   /** Lets the resolve cache recheck the overlay without Compose. The paths are relative to the repository root. */
   readonly placement?: { readonly sources: readonly MountSource[]; readonly digest: string };
 }

@@ -5,17 +5,21 @@ import type { Desired } from './desired.ts';
 
 /** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */
 export function locateBindSource(
-  { projectDir, overlay, privatePaths = {} }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths'>,
+  {
+    projectDir,
+    overlay,
+    privatePaths = {},
+    sandbox,
+  }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths' | 'sandbox'>,
   source: string,
 ): string {
-  if (isAbsolute(source)) {
-    const path = resolve(source);
-    const [original, copy] = Object.entries(privatePaths).find(([folder]) => isWithin(path, folder)) ?? [];
-    return original === undefined ? source : copy + path.slice(original.length);
-  }
+  const path = resolve(projectDir, source);
+  const [original, copy] = Object.entries(privatePaths).find(([folder]) => isWithin(path, folder)) ?? [];
+  if (original !== undefined && (isAbsolute(source) || sandbox)) return copy + path.slice(original.length);
+  if (isAbsolute(source)) return source;
   if (overlay) {
     const location = resolve(overlay.directory, overlay.projectPath, source);
     if (overlay.paths.some((path) => isWithin(location, join(overlay.directory, path)))) return location;
   }
-  return resolve(projectDir, source);
+  return path;
 }

@@ -38,6 +38,8 @@ export const REASONS = [
   'OutsideWindow',
   'PruneGuarded',
   'HookFailed',
+  'RehearsalFailed',
+  'RehearsalInconclusive',
   'RestoreFailed',
   'RolledBack',
   'Superseded',

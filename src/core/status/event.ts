@@ -1,6 +1,8 @@
 // Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
+
 import type { ActionOutline } from '../hook/outline.ts';
 import type { Reason } from './condition.ts';
+import type { Rehearsal } from './rehearsal.ts';
 
 /** A change of a condition is published under the condition's reason. */
 export type EventReason =
@@ -36,6 +38,7 @@ export type EventReason =
   | 'KeptDataRemoved'
   | 'LeaseLost'
   | 'Recovered'
+  | 'Rehearsed'
   | 'Replicated'
   | 'ReplicationFailed'
   | 'Request'
@@ -84,11 +87,13 @@ export interface RunRecord {
   readonly startedAtMs: number;
   /** This is 0 while the run is in progress. */
   readonly endedAtMs: number;
-  readonly outcome: 'running' | 'succeeded' | 'failed' | 'cancelled' | 'superseded' | 'interrupted';
+  readonly outcome: 'running' | 'succeeded' | 'failed' | 'cancelled' | 'superseded' | 'interrupted' | 'inconclusive';
   readonly message: string;
   readonly changes: readonly string[];
   /** What the health check printed that made the run fail, redacted. It may have several lines. */
   readonly healthCheck?: string;
+  /** The result of a run whose operation is `rehearsal`. Only such a run can be `inconclusive`. */
+  readonly rehearsal?: Rehearsal;
   /** The hook phases that ran, in order. Absent if none ran. */
   readonly hooks?: readonly HookRecord[];
 }

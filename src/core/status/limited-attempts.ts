@@ -4,13 +4,24 @@ import { type HookPhase, isPrePhase } from '../hook/phase.ts';
 import type { Attempt } from '../state/applied.ts';
 import type { FaultFacts } from './outcome.ts';
 
+/** Whether a rehearsal has kept the update from the live stack. */
+export const isGateCode = (code: string): code is 'REHEARSAL_FAILED' | 'REHEARSAL_INCONCLUSIVE' =>
+  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_INCONCLUSIVE';
+
+/** A failed rehearsal is not repeated, because it would run on the same archive again. */
+export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): number =>
+  code === 'REHEARSAL_FAILED' ? 1 : oneShotAttempts;
+
 /** A post phase has no limit, because it may be all that ends a maintenance mode. */
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
-  code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
+  isGateCode(code) ||
+  code === 'ONE_SHOT_FAILED' ||
+  (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
 
 /** Returns the attempt's last error if it is of a kind that `oneShotFailures` counts. */
 export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
   if (!attempt?.lastFault) return null;
   const { code, message } = attempt.lastFault;
-  return code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged) ? { code, message } : null;
+  const isCounted = isGateCode(code) || code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged);
+  return isCounted ? { code, message } : null;
 }

@@ -1,4 +1,5 @@
 // The ordered table that maps a reconcile's outcome to the Ready condition and a requeue time. The first match wins.
+
 import { isEngineUnaccepted } from '../engine-availability.ts';
 import { FAULTS } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
@@ -6,6 +7,7 @@ import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { shortenRevision } from './format-condition.ts';
+import { isGateCode } from './limited-attempts.ts';
 import type { FaultFacts, HoldOutcome, Outcome, Requeue, StatusFacts } from './outcome.ts';
 
 interface StatusRule {
@@ -149,6 +151,11 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'an error that needs the operator stalls the stack, and is checked again at the next resync',
     when: ({ fault }) => FAULTS[fault.code].retry === 'manual',
     result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
+  }),
+  ruleFor(['failed'], {
+    description: 'a rehearsal that has not passed stalls the stack, which keeps running its deployed version',
+    when: ({ fault, gaveUpAfter }) => gaveUpAfter !== undefined && isGateCode(fault.code),
+    result: ({ fault }) => stall(getReason(fault), `${fault.message}; ${FAULTS[fault.code].help}`, 'interval'),
   }),
   ruleFor(['failed'], {
     description:

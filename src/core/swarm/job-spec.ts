@@ -16,7 +16,7 @@ export interface JobSpecInput {
   readonly home: string;
   /** All references in its environment are resolved. */
   readonly job: ContainerJob;
-  readonly desired: Pick<Desired, 'project' | 'projectDir' | 'networks' | 'privatePaths'>;
+  readonly desired: Pick<Desired, 'project' | 'projectDir' | 'networks' | 'privatePaths' | 'sandbox'>;
   readonly model: SwarmModel;
   /** Compose's output after `unescapeModel`. */
   readonly project: ComposeJson;
@@ -47,6 +47,9 @@ export function buildJobSpec(input: JobSpecInput): ServiceSpec {
       ContainerSpec: { ...buildContainerSpec(input, template?.ContainerSpec), Labels: labels },
       Networks: (networks ?? template?.Networks?.map(({ Target }) => Target) ?? []).map((Target) => ({ Target })),
       Placement: { Constraints: template?.Placement?.Constraints ?? [] },
+      ...(desired.sandbox?.rehearsal
+        ? { Resources: { Limits: { MemoryBytes: desired.sandbox.rehearsal.memoryBytes } } }
+        : {}),
       RestartPolicy: { Condition: 'none' },
       // Hook signals are read from the log, so the service's log driver is not used.
       LogDriver: { Name: 'json-file', Options: { 'max-size': '64m', 'max-file': '2' } },
@@ -74,6 +77,7 @@ function buildContainerSpec(input: JobSpecInput, service: ContainerSpec | undefi
     ...(job.volumes === null
       ? { Configs: Configs ?? [], Secrets: Secrets ?? [] }
       : { Mounts: buildMounts(input, job.volumes, service?.Mounts ?? []) }),
+    ...(input.desired.sandbox && !service ? { CapabilityDrop: ['CAP_NET_RAW'] } : {}),
     Healthcheck: { Test: ['NONE'] },
     // An init process reaps the orphaned children of a script.
     Init: true,

@@ -1,6 +1,8 @@
 // Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
+
 import { Fault } from '../../core/fault.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import { confineJob } from '../../core/state/sandbox.ts';
 import { assessService } from '../../core/swarm/health.ts';
 import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';
@@ -104,7 +106,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
         name,
         owner,
         home: stack.home,
-        job: { ...job, environment: await stack.resolveSecrets(job.environment) },
+        job: { ...job, ...confineJob(desired, job), environment: await stack.resolveSecrets(job.environment) },
         desired,
         model: model.swarm,
         project: unescapeModel(JSON.parse(model.text)),

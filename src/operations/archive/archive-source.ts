@@ -14,6 +14,7 @@ import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts'
 
 export class ArchiveSource implements Required<Source> {
   readonly #upstream: Source;
+  readonly #readBlob: Source['blob'];
   readonly #deps: Dependencies;
   readonly #archives: ArchiveStore;
   readonly #packs: PackReader;
@@ -24,7 +25,9 @@ export class ArchiveSource implements Required<Source> {
   readonly #byOid = new Map<string, SyntheticFile>();
   readonly #cache = new Map<string, SyntheticCommit>();
 
-  constructor(deps: Dependencies, archives: ArchiveStore) {
+  /** `readBlob` reads the files that no archive has. By default, the upstream source does. */
+  constructor(deps: Dependencies, archives: ArchiveStore, readBlob?: Source['blob']) {
+    this.#readBlob = readBlob ?? ((oid, maxBytes) => deps.source.blob(oid, maxBytes));
     this.#deps = deps;
     this.#upstream = deps.source;
     this.#archives = archives;
@@ -80,7 +83,7 @@ export class ArchiveSource implements Required<Source> {
     let file = this.#byOid.get(oid);
     if (!file)
       try {
-        return await this.#upstream.blob(oid, maxBytes);
+        return await this.#readBlob(oid, maxBytes);
       } catch (error) {
         this.#indexFiles();
         file = this.#byOid.get(oid);
@@ -144,6 +147,7 @@ export class ArchiveSource implements Required<Source> {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
       ...(enclosed ? { enclosed } : {}),
+      ...(synthetic.rehearsal ? { rehearsal: synthetic.rehearsal } : {}),
       ...(synthetic.constraints ? { constraints: synthetic.constraints } : {}),
       ...(synthetic.private ? { private: synthetic.private } : {}),
       ...(generation ? { generation } : {}),

@@ -17,6 +17,10 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
     needed.set(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
   for (const { stack, archives } of state.archive.activeDrills.list())
     for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
+  for (const { stack } of deps.store.allApplied()) {
+    const backup = deps.store.attempt(stack)?.backup;
+    if (backup) needed.set(backup, `the unfinished update of ${stack}`);
+  }
   for (const { id, archive, endedAtMs } of state.request.clones.list())
     if (endedAtMs === 0 && archive !== null && !isRequestFinished(deps, id)) needed.set(archive, `the request ${id}`);
   for (const { group, sinceMs, archives } of state.archive.groupBackups.list())

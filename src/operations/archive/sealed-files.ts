@@ -20,38 +20,50 @@ export interface SealedFile {
   readonly ciphertext: Uint8Array;
 }
 
+export interface HostFileContent extends Omit<SealedFile, 'ciphertext'> {
+  readonly bytes: Uint8Array;
+  readonly isSecret: boolean;
+}
+
 export async function sealHostFiles(
   deps: Dependencies,
-  { stack, snapshot, resolved }: HookSubject,
+  subject: HookSubject,
   signal: AbortSignal,
 ): Promise<readonly SealedFile[]> {
+  const sealed: SealedFile[] = [];
+  for (const { bytes, isSecret, ...file } of await readHostFiles(deps, subject, signal))
+    sealed.push({ ...file, ciphertext: await sealContent(deps, bytes, isSecret) });
+  return sealed;
+}
+
+export async function readHostFiles(
+  deps: Dependencies,
+  { stack, snapshot, resolved }: Pick<HookSubject, 'stack' | 'snapshot' | 'resolved'>,
+  signal: AbortSignal,
+): Promise<readonly HostFileContent[]> {
   const { hostFiles, source, settings } = deps;
-  const sealed = new Map<string, SealedFile>();
+  const files = new Map<string, HostFileContent>();
   const treeDir = getTreeDir(settings.stateDir, stack.name);
   for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
     const mounts = listMountSources(await resolved.modelText(signal));
     const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
-    const ciphertext = await sealContent(deps, await source.blob(oid, MAX_PROJECT_FILE_BYTES), isSecret);
-    sealed.set(path, { path, hostPath: null, realPath: null, mode, ciphertext });
+    const bytes = await source.blob(oid, MAX_PROJECT_FILE_BYTES);
+    files.set(path, { path, hostPath: null, realPath: null, mode, bytes, isSecret });
   }
   const { overlay } = hostFiles;
   for (const { path: hostPath, repositoryPath, kind } of resolved.hostFiles) {
     const path =
       repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
     if (leavesRepository(path)) continue;
-    const ciphertext = await sealContent(
-      deps,
-      await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES),
-      kind === 'secret',
-    );
+    const bytes = await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES);
     const host =
       (await hostFiles.getSides?.())?.[isInNodeOverlay(hostFiles, hostPath) ? 'node' : 'controller'] ?? hostFiles;
     const realPath = (await host.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
     for await (const entry of host.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
-    sealed.set(path, { path, hostPath, realPath, mode, ciphertext });
+    files.set(path, { path, hostPath, realPath, mode, bytes, isSecret: kind === 'secret' });
   }
-  return [...sealed.values()];
+  return [...files.values()];
 
   /** A mount may be declared through a committed link, which the archive keeps. The file belongs at the link's target. */
   function findRestoredPath(hostPath: string, repositoryPath: string, kind: string): string {

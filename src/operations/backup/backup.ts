@@ -28,6 +28,7 @@ import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
+import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
 import { findBackupSubject } from './backup-subject.ts';
@@ -71,7 +72,11 @@ const SKIP_POST_BACKUP = {
 export const createBackupAction =
   (ctx: OperationContext) =>
   async (stack: string, signal: AbortSignal): Promise<void> => {
-    await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
+    const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
+    const attempt = ctx.deps.store.attempt(stack);
+    const isBeforeUpdate =
+      attempt?.operation === 'update' && !attempt.lastFault && !attempt.completedPhases.includes('pre_update');
+    if (isBeforeUpdate && !attempt.backup) ctx.deps.store.putAttempt({ ...attempt, backup: archive });
   };
 
 /**
@@ -131,6 +136,9 @@ async function runBackup(
   if (purpose === 'backup') {
     const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
     state.stack.lastBackups.put(stack, last);
+    // An archive may be all that the rehearsal lacked.
+    if (ctx.deps.store.attempt(stack)?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE')
+      resetOneShotAttempts(ctx.deps, stack);
   }
   state.archive.backupDurationMs.put(result.archive, clock.nowMs() - startedAtMs);
   for (const { code, message, data } of restartFaults) {

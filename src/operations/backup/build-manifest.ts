@@ -49,7 +49,6 @@ export async function buildManifest(
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
   const { writer, project, records, capture } = contents;
-  const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
@@ -60,7 +59,6 @@ export async function buildManifest(
     const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
     return { key, name, external, driver, driverOpts: { ...driverOpts }, labels: { ...labels }, payload };
   });
-  const minted = findMintExpressions(deps, snapshot, stack);
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
@@ -72,33 +70,12 @@ export async function buildManifest(
     payloads: [...records],
     purpose: contents.purpose,
     project: desired.project,
-    group: stack.group,
     node: stack.node,
     runtime: stack.runtime,
     revision: { source: snapshot.revision.source, ref: snapshot.revision.ref, commit: snapshot.revision.commit },
-    spec: pinLayout(withMintExpressions(await readStackDocument(deps, snapshot, stack), minted), stack, usesHost),
-    layout:
-      stack.layout.kind === 'app'
-        ? { kind: 'app' }
-        : {
-            kind: 'compose',
-            directory: stack.layout.directory,
-            files: [...stack.layout.files],
-            profiles: [...stack.layout.profiles],
-          },
+    ...(await describeDeclaration(deps, subject, contents.sealed.size > 0)),
     ...project,
-    vars: Object.fromEntries(
-      Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
-    ),
-    ports: copyPorts(stack.ports),
     ...(requested ? { requestedPorts: copyPorts(requested) } : {}),
-    replicas: { ...stack.replicas },
-    integrate: Object.fromEntries(
-      Object.entries(stack.integrate).map(([plug, provider]) => {
-        const layout = snapshot.fleet.stacks.get(provider)?.layout;
-        return [plug, { provider, app: layout?.kind === 'app' ? layout.app.name : null }];
-      }),
-    ),
     images: desired.services.map((service) => {
       const pin = deployedImages[service.name];
       // A manager's own images say nothing about what the other nodes run.
@@ -123,6 +100,40 @@ export async function buildManifest(
     notCaptured: [...capture.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
+  };
+}
+
+/** The fields from which a restore writes the Stack document. */
+export async function describeDeclaration(
+  deps: Dependencies,
+  { stack, snapshot }: Pick<HookSubject, 'stack' | 'snapshot'>,
+  hasHostFiles: boolean,
+): Promise<Pick<Manifest, 'group' | 'spec' | 'layout' | 'vars' | 'ports' | 'replicas' | 'integrate'>> {
+  const usesHost = deps.hostFiles.overlay !== null || hasHostFiles;
+  const minted = findMintExpressions(deps, snapshot, stack);
+  return {
+    group: stack.group,
+    spec: pinLayout(withMintExpressions(await readStackDocument(deps, snapshot, stack), minted), stack, usesHost),
+    layout:
+      stack.layout.kind === 'app'
+        ? { kind: 'app' }
+        : {
+            kind: 'compose',
+            directory: stack.layout.directory,
+            files: [...stack.layout.files],
+            profiles: [...stack.layout.profiles],
+          },
+    vars: Object.fromEntries(
+      Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
+    ),
+    ports: copyPorts(stack.ports),
+    replicas: { ...stack.replicas },
+    integrate: Object.fromEntries(
+      Object.entries(stack.integrate).map(([plug, provider]) => {
+        const layout = snapshot.fleet.stacks.get(provider)?.layout;
+        return [plug, { provider, app: layout?.kind === 'app' ? layout.app.name : null }];
+      }),
+    ),
   };
 }
 

@@ -3,7 +3,7 @@ import type { FileRecord, Manifest } from '../../core/archive/manifest.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { LoadedApp, LoadedStack } from '../../core/spec/loaded.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
@@ -26,6 +26,17 @@ export async function storeProject(
   { stack, snapshot, resolved }: HookSubject,
   { sealed, writer, mayReuse }: StoreProjectInput,
 ): Promise<StoredProject> {
+  const gitFiles = listProjectFiles({ stack, resolved }).filter(({ path }) => !sealed.has(path));
+  const readLast = async () => (mayReuse ? readLastManifest(deps, stack.name) : null);
+  const stored = await storeGitFiles(deps.source, gitFiles, writer, async () => (await readLast())?.packedFiles);
+  const files = [...stored.records];
+  for (const [path, { mode, ciphertext }] of sealed)
+    files.push({ path: SEALED_PREFIX + path, mode: mode as FileRecord['mode'], blob: await writer.put(ciphertext) });
+  const app = await archiveApp(deps, snapshot, stack, writer, readLast);
+  return { files, app, ...(stored.packed ? { packedFiles: stored.packed } : {}) };
+}
+
+export function listProjectFiles({ stack, resolved }: Pick<HookSubject, 'stack' | 'resolved'>): readonly GitFile[] {
   const gitFiles: GitFile[] = [];
   for (const { path, mode, oid } of withoutOmittedFiles(stack, resolved.desired).files) {
     if (path.startsWith(SEALED_PREFIX))
@@ -36,16 +47,16 @@ export async function storeProject(
       /^stacks\/[^/]+$/.test(path) &&
       stack.layout.kind === 'compose' &&
       !stack.layout.files.includes(path);
-    if (mode !== '160000' && !isDocument && !sealed.has(path)) gitFiles.push({ path, mode, oid });
+    if (mode !== '160000' && !isDocument) gitFiles.push({ path, mode, oid });
   }
-  const readLast = async () => (mayReuse ? readLastManifest(deps, stack.name) : null);
-  const stored = await storeGitFiles(deps.source, gitFiles, writer, async () => (await readLast())?.packedFiles);
-  const files = [...stored.records];
-  for (const [path, { mode, ciphertext }] of sealed)
-    files.push({ path: SEALED_PREFIX + path, mode: mode as FileRecord['mode'], blob: await writer.put(ciphertext) });
-  const app = await archiveApp(deps, snapshot, stack, writer, readLast);
-  return { files, app, ...(stored.packed ? { packedFiles: stored.packed } : {}) };
+  return gitFiles;
 }
+
+/** A bundled app has no files in the repository. */
+export const listAppFiles = ({ listing }: FleetSnapshot, { directory }: LoadedApp): readonly GitFile[] =>
+  listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
+    !isSealed && isStrictlyWithin(path, directory) && mode !== '160000' ? [{ path, mode, oid }] : [],
+  );
 
 async function archiveApp(
   deps: Dependencies,
@@ -64,9 +75,7 @@ async function archiveApp(
         source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
     return { ...described, source };
   }
-  const files = snapshot.listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
-    !isSealed && isStrictlyWithin(path, app.directory) && mode !== '160000' ? [{ path, mode, oid }] : [],
-  );
+  const files = listAppFiles(snapshot, app);
   const findPrevious = async () => (await readLast())?.app?.packedSource;
   const { records, packed } = await storeGitFiles(deps.source, files, writer, findPrevious);
   return { ...described, source: [...records], ...(packed ? { packedSource: packed } : {}) };

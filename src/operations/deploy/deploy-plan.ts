@@ -18,14 +18,19 @@ export const DEPLOY_STEPS = [
   'finish-hooks',
   'mint-secrets',
   'pull-images',
+  'rehearse',
   'materialize',
   'build-images',
+  'back-up',
   'pre-hooks',
   'converge',
   'settle',
   'post-hooks',
   'record',
 ] as const;
+
+/** A layer lists these only if one of its stacks may need them, so that other plans keep their digests. */
+const SAFEGUARD_STEPS: readonly string[] = ['rehearse', 'back-up'];
 
 /** Builds a plan with one target per stack and one phase per non-empty dependency layer. It has no side effects. */
 export function planDeploy(
@@ -39,7 +44,9 @@ export function planDeploy(
     .filter((layer) => layer.length > 0)
     .map((layer, index) => ({
       name: `layer ${index + 1}`,
-      steps: [...DEPLOY_STEPS],
+      steps: DEPLOY_STEPS.filter(
+        (step) => !SAFEGUARD_STEPS.includes(step) || layer.some((name) => byName.get(name)!.safeguards),
+      ),
       concurrency,
       targets: layer.map((name) => {
         const evaluated = byName.get(name)!;

@@ -155,7 +155,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         ? superseded
           ? createSupersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
           : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
-        : failed;
+        : withRestoreHint(failed, store.attempt(stack));
       failures.set(stack, fault);
       const { healthCheck } = fault.data;
       if (typeof healthCheck === 'string') runs.get(stack)?.update({ healthCheck });
@@ -220,6 +220,14 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
 function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
   const counted = hasLimitedAttempts(fault) ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1 } : {};
   return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
+}
+
+/** A rollback cannot undo what a migration did to the data. */
+function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
+  if (!attempt?.backup || listOwedPhases(attempt).length === 0) return fault;
+  const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup.slice(0, 12)} --reason "undo the failed update"`;
+  const message = `${fault.message.trimEnd()}; to get the data from before the update back, run \`${command}\``;
+  return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }
 
 /** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
@@ -315,6 +323,7 @@ function recordStart(
     ...(changedBy ? { changedBy } : {}),
     converged: false,
     ...(before?.touched ? { touched: true } : {}),
+    ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.

@@ -25,7 +25,7 @@ export const BLOCKED_BY = {
   // These run inside an operation that has passed its own row and holds the lease. Every deploy and heal has such a step.
   'deploy-step': ['switch'],
   'backup-step': ['stopped-for-move', 'switch'],
-  // A drill works on a copy, and recovery only finishes what a crashed process began.
+  // A drill or rehearsal works on a copy, and recovery only finishes what a crashed process began.
   drill: [],
   'crash-recovery': [],
 } as const satisfies Record<string, readonly BlockingState[]>;

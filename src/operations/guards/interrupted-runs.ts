@@ -47,7 +47,10 @@ export function closeAbandonedRuns(
   }
 }
 
-function closeRun({ store, state, clock }: Pick<Dependencies, 'store' | 'state' | 'clock'>, run: RunRecord): void {
+export function closeRun(
+  { store, state, clock }: Pick<Dependencies, 'store' | 'state' | 'clock'>,
+  run: RunRecord,
+): void {
   const unsaved = state.runResults.findUnsaved(run.id);
   if (unsaved) {
     state.runResults.save(unsaved);

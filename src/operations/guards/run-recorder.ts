@@ -43,7 +43,7 @@ export class RunRecorder {
   }
 
   /** The change is stored with the next hook or with the result. */
-  update(change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck'>>): void {
+  update(change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'rehearsal'>>): void {
     this.#record = { ...this.record, ...change };
   }
 

@@ -3,6 +3,7 @@
 import { describeAction, type HookAction } from '../../core/hook/action.ts';
 import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
+import { NO_SAFEGUARDS, type Safeguards } from '../../core/hook/safeguards.ts';
 import { classifyDeploy, type DeployFacts, type DuePhases, selectDeployPhases } from '../../core/hook/select-phases.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
@@ -58,6 +59,12 @@ export const determineDeployOperation = (
 export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null): DuePhases =>
   selectDeployPhases(collectDeployFacts(evaluated, attempt));
 
+/** The safeguards belong to `pre_update`, and are due as long as it is. */
+export const findDueSafeguards = (evaluated: EvaluatedStack, attempt: Attempt | null): Safeguards =>
+  evaluated.safeguards && findDuePhases(evaluated, attempt).before.includes('pre_update')
+    ? evaluated.safeguards
+    : NO_SAFEGUARDS;
+
 /** Throws InvalidStack if a job or one of its templates is invalid. */
 export function renderPhaseActions(
   stack: LoadedStack,
@@ -77,7 +84,12 @@ export interface HookPreview {
 
 /** Lists the phases that a deploy would run, in order, omitting those without actions. */
 export function previewHooks(evaluated: EvaluatedStack): readonly HookPreview[] {
-  return previewPhases(evaluated.stack, evaluated.snapshot, findDuePhases(evaluated, evaluated.attempt));
+  const phases = previewPhases(evaluated.stack, evaluated.snapshot, findDuePhases(evaluated, evaluated.attempt));
+  const { rehearsal, takesBackup } = findDueSafeguards(evaluated, evaluated.attempt);
+  if (!rehearsal) return phases;
+  const declared = phases.find(({ phase }) => phase === 'pre_update');
+  const actions = ['rehearse', ...(takesBackup ? ['backup'] : []), ...(declared?.actions ?? [])];
+  return [{ phase: 'pre_update', when: 'before', actions }, ...phases.filter((other) => other !== declared)];
 }
 
 /** Throws InvalidStack if the actions of a phase cannot be rendered. */

@@ -50,7 +50,7 @@ export function emitCountChanges({ deps }: OperationContext, { run, revision, ch
 export const appendToLatestRun =
   ({ deps: { store } }: OperationContext) =>
   (stack: string, hook: HookRecord): void => {
-    const [newest] = store.runs({ stack, limit: 1 });
+    const newest = store.runs({ stack, limit: 5 }).find(({ operation }) => operation !== 'rehearsal');
     if (newest) store.putRun({ ...newest, hooks: [...(newest.hooks ?? []), hook] });
   };
 

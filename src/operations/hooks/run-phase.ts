@@ -1,4 +1,5 @@
 // Runs one hook phase, or the pre and post phases around an operation.
+import { withoutHttpActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
 import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -32,7 +33,9 @@ export async function runPhase(
   options: PhaseOptions,
 ): Promise<HookResult | null> {
   const { stack, snapshot, resolved } = subject;
-  const { actions, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
+  const { actions: declared, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
+  // A request would reach a live address. A rehearsal lists it as not exercised, and a drill fails.
+  const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(declared) : declared;
   if (actions.length === 0) return null;
   // An action may print the environment of a container that an earlier process deployed.
   await hideDeployedSecrets(ctx.forStack(stack), stack.name);

@@ -1,6 +1,6 @@
-// Finds the ways to the host that a confined stack's declaration does not show: links, and images that others run.
+// Finds the ways to the host that a confined or sandboxed stack's declaration does not show: links, and images that others run.
 // The engine follows links in a mount source at every start, and a container can make one wherever it may write.
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { normalizeImageTag, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
@@ -33,10 +33,27 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   const { hostAccess: policy } = deps.settings;
   const { name, runtime } = planned.stack;
   // Swarm neither builds nor mounts the project folder.
-  if (!isConfined(policy, name) || runtime === 'swarm') return null;
+  if (runtime === 'swarm' || !(isConfined(policy, name) || planned.desired.sandbox)) return null;
   const model = await planned.readModel();
-  const problem = findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model));
+  const problem =
+    (await findSandboxEscape(deps, planned, model)) ??
+    (isConfined(policy, name)
+      ? (findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model)))
+      : null);
   return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
+}
+
+/** Restored data can hold a link to anywhere. */
+async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, model: string): Promise<string | null> {
+  const { sandbox } = planned.desired;
+  if (!sandbox) return null;
+  const mounted = listUsedPaths(model).filter(({ kind }) => kind !== 'context' && kind !== 'dockerfile');
+  for (const { path } of [...mounted, ...listJobUses(planned)]) {
+    const root = sandbox.folders.find((folder) => isWithin(path, folder));
+    const [base, used] = root ? await findRealPaths(deps.hostFiles, root, path) : [];
+    if (!root || (base && used && !isWithin(used, base))) return `cannot be isolated: ${path} leads out of its folder`;
+  }
+  return null;
 }
 
 function findReservedImage(
@@ -86,17 +103,19 @@ async function findLink(deps: Dependencies, planned: PlannedStack, model: string
 
 const describeUse = ({ path, container }: Use): string => (container === null ? path : `${path} of ${container}`);
 
-function listPlannedUses(planned: PlannedStack, model: string): readonly Use[] {
-  const jobMounts = listContainerJobs(planned).flatMap((job) => listJobMounts(job, planned.desired));
-  return [
-    ...listUsedPaths(model).flatMap(({ kind, path, isWritable = false }) =>
-      kind === 'dockerfile' ? [] : { path, isWritable, container: null },
-    ),
-    ...jobMounts.flatMap(({ source, readOnly }) =>
+const listPlannedUses = (planned: PlannedStack, model: string): readonly Use[] => [
+  ...listUsedPaths(model).flatMap(({ kind, path, isWritable = false }) =>
+    kind === 'dockerfile' ? [] : { path, isWritable, container: null },
+  ),
+  ...listJobUses(planned),
+];
+
+const listJobUses = (planned: PlannedStack): readonly Use[] =>
+  listContainerJobs(planned)
+    .flatMap((job) => listJobMounts(job, planned.desired))
+    .flatMap(({ source, readOnly }) =>
       source === null ? [] : { path: source, isWritable: !readOnly, container: null },
-    ),
-  ];
-}
+    );
 
 /** Only the containers of confined stacks count: the others need no link to reach the host. */
 function listCurrentUses({ settings, node }: Dependencies, { observed }: ObservedIndex): readonly Use[] {
@@ -110,11 +129,19 @@ function listCurrentUses({ settings, node }: Dependencies, { observed }: Observe
     );
 }
 
-/** The engine creates the missing end of a path, so its last existing folder decides. */
 async function leadsThroughLink(files: HostPaths, root: string, path: string): Promise<boolean> {
-  if (path === root) return false;
+  const [base, used] = await findRealPaths(files, root, path);
+  return base !== undefined && used !== join(base, relative(root, path));
+}
+
+/**
+ * Returns where `root` and `path` really are, or nothing if `root` does not exist. The engine creates the missing end
+ * of a path, so its last existing folder decides.
+ */
+async function findRealPaths(files: HostPaths, root: string, path: string): Promise<readonly string[]> {
   const [base, found] = await Promise.all([files.inspect(root), files.inspect(path)]);
-  if (base === null) return false;
-  if (found === null) return leadsThroughLink(files, root, dirname(path));
-  return found.realPath !== join(base.realPath, relative(root, path));
+  if (base === null) return [];
+  if (found !== null) return [base.realPath, found.realPath];
+  const [, parent = base.realPath] = path === root ? [] : await findRealPaths(files, root, dirname(path));
+  return [base.realPath, join(parent, basename(path))];
 }

@@ -11,6 +11,7 @@ import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { type ContainerMount, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
+import { confineJob } from '../../core/state/sandbox.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -45,7 +46,7 @@ export function listContainerJobs({
 }
 
 export function listJobMounts(job: ContainerJob, desired: Desired): readonly ContainerMount[] {
-  return (job.volumes ?? [])
+  return (confineJob(desired, job).volumes ?? [])
     .flatMap((text) => parseJobMount(text) ?? [])
     .map(({ kind, source, target, readOnly }) => ({
       source: kind === 'bind' ? trimSlashes(locateBindSource(desired, source)) : null,

@@ -32,7 +32,9 @@ export async function placeMounts(
   mounts: readonly RelativeMount[],
 ): Promise<ReadonlyMap<string, string>> {
   const { deps, stack, variant } = context;
-  const isTrial = variant.isolated === true || variant.enclosed !== undefined;
+  // A sandbox may not even read the overlay.
+  if (variant.enclosed) return new Map();
+  const isTrial = variant.isolated === true;
   const pins = isTrial ? new Map<string, Pin>() : readPins(deps.state, stack.name);
   const placed = new Map<string, string>();
   if (deps.hostFiles.overlay === null && pins.size === 0) return placed;

@@ -103,7 +103,9 @@ async function findRemovalResult({ ctx: { deps } }: SectionInput, name: string):
 
 /** A later commit changed the stack again, so its status describes that commit. */
 async function findPastResult({ ctx }: SectionInput, name: string, commit: string): Promise<Result> {
-  const runs = ctx.deps.store.runs({ stack: name, limit: MAX_RUNS }).filter(({ revision }) => revision === commit);
+  const runs = ctx.deps.store
+    .runs({ stack: name, limit: MAX_RUNS })
+    .filter(({ revision, operation }) => revision === commit && operation !== 'rehearsal');
   if (runs.some(({ outcome }) => outcome === 'succeeded')) return { outcome: 'succeeded', detail: '' };
   if (runs.some(({ outcome }) => outcome === 'running')) return WAITING;
   const failed = runs.find(({ outcome }) => outcome === 'failed');

@@ -1,7 +1,7 @@
 // Turns the result of a deploy or heal into the outcome to report and the work that follows.
 import type { Fault } from '../../core/fault.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
-import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
+import { getAttemptLimit, hasLimitedAttempts, isGateCode } from '../../core/status/limited-attempts.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import { getHoldOutcome } from './decide.ts';
 import type { Policy } from './policy.ts';
@@ -27,11 +27,11 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
     return { ...NO_FOLLOW_UP, outcome: facts.hold ? getHoldOutcome(facts.hold) : { kind: 'superseded' } };
   if (fault.code === 'CANCELLED') return { ...NO_FOLLOW_UP, outcome: null };
   const failures = facts.oneShotFailures + 1;
-  const isLastAttempt = hasLimitedAttempts(fault) && failures >= facts.oneShotAttempts;
+  const isLastAttempt = hasLimitedAttempts(fault) && failures >= getAttemptLimit(fault, facts.oneShotAttempts);
   return {
     outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
-    // Another process holding the lease is no reason to reject the revision.
-    rollBack: facts.onFailure === 'rollback' && !facts.isDrift && fault.code !== 'LOCK_HELD',
+    // Another process holding the lease is no reason to reject the revision, and a gate leaves nothing to undo.
+    rollBack: facts.onFailure === 'rollback' && !facts.isDrift && fault.code !== 'LOCK_HELD' && !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,
     healTimes: null,
   };

@@ -1,7 +1,9 @@
 // Decides whether to deploy a stack now, by its holds, drift setting, heal backoff, dependencies and deploy windows.
+
 import type { Hold } from '../../core/state/applied.ts';
 import { checkDeployWindows } from '../../core/status/deploy-window.ts';
 import { nextHealMs } from '../../core/status/heal-backoff.ts';
+import { getAttemptLimit } from '../../core/status/limited-attempts.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { Policy } from './policy.ts';
@@ -19,7 +21,7 @@ export type Decision =
 export function decide(facts: StackFacts, policy: Policy): Decision {
   if (facts.hold || !facts.needsWork) return { kind: 'skip', outcome: getIdleOutcome(facts) };
   const { oneShotFault: fault, oneShotFailures } = facts;
-  if (policy.limitsOneShotAttempts && fault && oneShotFailures >= facts.oneShotAttempts)
+  if (policy.limitsOneShotAttempts && fault && oneShotFailures >= getAttemptLimit(fault, facts.oneShotAttempts))
     return { kind: 'wait', outcome: { kind: 'failed', fault, gaveUpAfter: oneShotFailures } };
   if (facts.haltFault && !policy.retriesHaltedUpdates)
     return { kind: 'wait', outcome: { kind: 'failed', fault: facts.haltFault } };

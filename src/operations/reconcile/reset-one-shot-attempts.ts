@@ -2,12 +2,15 @@
 import type { Reason } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Gives a failed one-shot or pre phase its attempts again. */
+/** Gives a failed one-shot, pre phase or rehearsal its attempts again. */
 export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   const attempt = deps.store.attempt(stack);
   if (!attempt?.oneShotFailures) return;
   deps.store.putAttempt({ ...attempt, oneShotFailures: 0 });
-  endStall(deps, stack, ['OneShotFailed', 'HookFailed']);
+  const { rehearsals } = deps.state.stack;
+  const results = rehearsals.get(stack)?.map((one) => (one.result.outcome === 'passed' ? one : { ...one, key: null }));
+  if (results) rehearsals.put(stack, results);
+  endStall(deps, stack, ['OneShotFailed', 'HookFailed', 'RehearsalFailed', 'RehearsalInconclusive']);
 }
 
 /** A stall is otherwise kept until the next attempt has ended, and `wait` would report it at once. */

@@ -9,7 +9,6 @@ import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import { withPrivateData } from '../../core/render/private-data.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import { sandboxProject } from '../../core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
 import { checkNodeChoices } from '../overlay/node-choices.ts';
@@ -18,6 +17,7 @@ import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts'
 import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
 import { digestInputs } from './digests/input-digests.ts';
+import { encloseModel } from './enclose.ts';
 import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
@@ -88,9 +88,6 @@ async function runCompose(
 
   const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
   const relocated = variant.private ? withPrivateData(pinned ?? output, variant.private, scratch.tree) : pinned;
-  const stripped = variant.enclosed
-    ? sandboxProject(relocated ?? output, variant.enclosed, scratch.tree)
-    : (withoutPorts(relocated ?? output, variant) ?? relocated);
   if (variant.private?.paths?.length) {
     const paths = variant.private.paths.map((path) => {
       const inTree = archivedHostPath(path);
@@ -98,6 +95,9 @@ async function runCompose(
     });
     resolution.desiredFields = { ...resolution.desiredFields, privatePaths: Object.fromEntries(paths) };
   }
+  const stripped = variant.enclosed
+    ? encloseModel(resolution, relocated ?? output, scratch)
+    : (withoutPorts(relocated ?? output, variant) ?? relocated);
   if (stripped !== null) {
     const ports = buildPortsOverride(output, variant);
     input = { ...input, files: [], text: stripped, isModel: true, overrides: ports === null ? [] : [ports] };

@@ -3,6 +3,7 @@
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Fault } from '../../core/fault.ts';
+import type { Safeguards } from '../../core/hook/safeguards.ts';
 import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -27,6 +28,8 @@ export interface EvaluatedStack {
   readonly attempt: Attempt | null;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
+  /** Set if the stack's updates are rehearsed first. */
+  readonly safeguards?: Safeguards | undefined;
   /** The data that the changes will leave behind. Only `evaluate` sets it. */
   readonly leftBehind?: readonly LeftBehind[];
   /** Set if the record of the stack's storage is out of date. */

@@ -14,7 +14,7 @@ import type { Resolution } from './resolution.ts';
 
 const refuse = (summary: string): Finding => ({ code: 'HOST_ACCESS_REFUSED', summary, help: HOST_ACCESS_HELP });
 
-/** A drill runs a deployed version in its sandbox, under a name that no setting lists. */
+/** The copy of a drill or rehearsal has a name that no setting lists, and its sandbox has removed all access. */
 function findPolicy({ deps: { settings }, stack, variant }: Resolution): HostAccessPolicy | null {
   return !variant.enclosed && isConfined(settings.hostAccess, stack.name) ? settings.hostAccess : null;
 }

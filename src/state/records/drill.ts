@@ -1,6 +1,6 @@
 // The stored schedules, progress and results of drills.
 
-/** Stored as `drilling/<id>` before the drill changes anything, and deleted after its cleanup. */
+/** Stored as `drilling/<id>` before a drill or rehearsal changes anything, and deleted after its cleanup. */
 export interface ActiveDrillRecord {
   readonly id: string;
   readonly stack: string;
@@ -9,6 +9,8 @@ export interface ActiveDrillRecord {
   readonly archives: readonly string[];
   /** The Compose projects that the drill may have created, in creation order. */
   readonly names: readonly string[];
+  /** The anonymous volumes that their containers had. */
+  readonly volumes?: readonly string[];
   /** The pin that each archive had before the drill, or null if it had none. */
   readonly pinsBefore: Readonly<Record<string, string | null>>;
 }

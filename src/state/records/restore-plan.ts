@@ -1,7 +1,7 @@
 // The plan of a restore. It is stored and hashed, so its properties must not change.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { AnonymousMount } from '../../core/render/private-data.ts';
-import type { Generation } from '../../core/render/variant.ts';
+import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
 import type { SyntheticCommit } from './synthetic-commit.ts';
 
@@ -18,6 +18,7 @@ export interface RestoreOverrides {
   readonly secrets?: 'copy' | 'mint';
   /** Isolates a drill's stack from everything except these projects, which are isolated too. */
   readonly enclosed?: readonly string[];
+  readonly rehearsal?: Variant['rehearsal'];
   /** The target takes the stack's place on another node, so it gets the host paths and external volumes themselves. */
   readonly isSuccessor?: true;
 }

@@ -37,6 +37,8 @@ export function defineArchiveScope(store: StateStore) {
     groupBackups: new Repository<GroupBackupProgress>(store, 'grouping/'),
     /** By drill ID. */
     activeDrills: new Repository<ActiveDrillRecord>(store, 'drilling/'),
+    /** When a rehearsal last asked for the drill lease, by node. */
+    drillClaims: new Repository<number>(store, 'drill-claim/'),
 
     /** When replication last succeeded, by replica name. */
     replicatedAtMs: new Repository<number>(store, 'replica-last/'),

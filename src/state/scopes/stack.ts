@@ -19,6 +19,7 @@ import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../recor
 import type { BuiltImage, ImageCheck } from '../records/images.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
+import type { StoredRehearsal } from '../records/rehearsal.ts';
 import type { ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
 import { StackRepository, type StackRepositoryOptions } from '../stack-repository.ts';
@@ -93,6 +94,8 @@ export function defineStackScope(store: StateStore) {
     /** The stack whose secrets a first boot uses. It is stored so that jobs resumed after a crash use them too. */
     secretRedirects: define<string>('secrets-of/'),
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
+    /** Newest first. */
+    rehearsals: define<readonly StoredRehearsal[]>('rehearsals/', { clearOn: ['uninstall', 'purge'] }),
     lastDrills: define<LastDrill>('last-drill/'),
     lastPassedDrills: define<{ readonly archive: string; readonly atMs: number }>('last-verified/'),
   } as const;

@@ -1,7 +1,6 @@
 // A variant changes only the requested parts of a resolved project, and keeps the rest of the text intact.
 import { describe, expect, it } from 'vitest';
 import { hashProject } from '../../../src/core/render/config-hash.ts';
-import { sandboxProject } from '../../../src/core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
 
 const TEXT = JSON.stringify({
@@ -97,64 +96,5 @@ describe('ports of a variant', () => {
     expect(overridePorts([port], ['25433:1'])).toEqual(['25433:1']);
     expect(overridePorts([port, port], ['25433'])).toEqual(['25433']);
     expect(overridePorts([], ['25433'])).toEqual(['25433']);
-  });
-});
-
-describe('a sandboxed project', () => {
-  const ORIGINAL = JSON.stringify({
-    name: 'shop-drill',
-    services: {
-      web: {
-        image: 'web:1',
-        build: { context: '/scratch/web' },
-        container_name: 'web',
-        ports: [{ target: 80, published: '80' }],
-        labels: { 'traefik.enable': 'true' },
-        logging: { driver: 'gelf' },
-        privileged: true,
-        pid: 'host',
-        devices: ['/dev/sda'],
-        environment: { RATIO: '1' },
-        networks: { proxy: { ipv4_address: '10.9.8.7', aliases: ['web'] }, database: null },
-        volumes: [
-          { type: 'volume', source: 'data', target: '/data' },
-          { type: 'bind', source: '/scratch/conf', target: '/conf' },
-          { type: 'bind', source: '/scratch/../etc', target: '/etc/host' },
-          { type: 'bind', source: '/scratchpad', target: '/pad' },
-          { type: 'bind', source: '/var/run/docker.sock', target: '/var/run/docker.sock' },
-        ],
-      },
-      metrics: { image: 'metrics:1', network_mode: 'host' },
-      side: { image: 'side:1', network_mode: 'service:web' },
-    },
-    networks: {
-      proxy: { name: 'proxy', external: true, ipam: { config: [{ subnet: '10.9.8.0/24' }] } },
-      database: { name: 'pg-drill_default', external: true },
-    },
-    volumes: {
-      data: { name: 'precious', external: true },
-      nas: { name: 'nas', driver_opts: { type: 'nfs', device: ':/export' } },
-    },
-  });
-  const sandboxed = JSON.parse(sandboxProject(ORIGINAL, ['pg-drill'], '/scratch'));
-
-  it('gets private internal networks, and keeps those of its sandboxed providers', () => {
-    expect(sandboxed.networks).toEqual({
-      proxy: { name: 'shop-drill_proxy', internal: true },
-      database: { name: 'pg-drill_default', external: true },
-      default: { name: 'shop-drill_default', internal: true },
-    });
-    expect(sandboxed.services.web.networks).toEqual({ proxy: { aliases: ['web'] }, database: null });
-    expect(sandboxed.services.metrics.network_mode).toBeUndefined();
-    expect(sandboxed.services.side.network_mode).toBe('service:web');
-  });
-
-  it('mounts only its own volumes and folders', () => {
-    expect(sandboxed.volumes).toEqual({ data: { name: 'shop-drill_data' }, nas: { name: 'shop-drill_nas' } });
-    expect(sandboxed.services.web.volumes.map((mount: { target: string }) => mount.target)).toEqual(['/data', '/conf']);
-  });
-
-  it('has no labels, published ports or host access', () => {
-    expect(Object.keys(sandboxed.services.web).sort()).toEqual(['build', 'environment', 'networks', 'volumes']);
   });
 });

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/drill.ts';
+import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never } from '../../sim/restore-world.ts';
 import { captureState, deployShop, run, worlds } from './drill-fixture.ts';

@@ -4,11 +4,8 @@ import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
-import {
-  abandonInterruptedDrills,
-  cleanUpInterruptedDrills,
-  drill,
-} from '../../../src/operations/restore/drill/drill.ts';
+import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
+import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';

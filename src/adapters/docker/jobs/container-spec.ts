@@ -6,6 +6,7 @@ import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } 
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { parseRawJson, toJs } from '../../../core/render/raw-json.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
+import type { Sandbox } from '../../../core/state/sandbox.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import { composeLabel } from '../api/objects.ts';
 
@@ -71,6 +72,7 @@ export interface JobContainerSpec {
   readonly service: ComposeJson;
   /** The resolved project, which supplies the network and volume definitions. */
   readonly project: ComposeJson;
+  readonly sandbox?: Sandbox | undefined;
 }
 
 /** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
@@ -116,6 +118,7 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
     },
     service,
     project,
+    sandbox: desired.sandbox,
   };
 }
 

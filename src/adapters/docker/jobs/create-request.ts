@@ -5,7 +5,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { ComposeJson, JobContainerFile, JobContainerSpec } from './container-spec.ts';
 
 export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): ComposeJson {
-  const { service } = spec;
+  const { service, sandbox } = spec;
   return {
     Image: spec.image,
     ...(spec.entrypoint === null ? {} : { Entrypoint: spec.entrypoint.length === 0 ? [''] : spec.entrypoint }),
@@ -27,7 +27,8 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
       Privileged: service.privileged === true,
       ReadonlyRootfs: service.read_only === true,
       CapAdd: service.cap_add ?? null,
-      CapDrop: service.cap_drop ?? null,
+      CapDrop: service.cap_drop ?? (sandbox ? ['NET_RAW'] : null),
+      ...(sandbox?.rehearsal ? { Memory: sandbox.rehearsal.memoryBytes } : {}),
       SecurityOpt: service.security_opt ?? null,
       GroupAdd: (service.group_add ?? []).map(String),
       ExtraHosts: (service.extra_hosts ?? []).map((entry: string) => entry.replace('=', ':')),

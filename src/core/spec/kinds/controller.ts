@@ -1,7 +1,20 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
+
 import { type Static, Type } from 'typebox';
 import { FORGE_KINDS } from '../../forge/address.ts';
-import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
+import {
+  Cron,
+  Duration,
+  documentHeader,
+  mapOf,
+  Name,
+  oneOf,
+  strict,
+  Timeout,
+  Timezone,
+  Url,
+  Window,
+} from './common.ts';
 import { Heartbeat, Receiver } from './receiver.ts';
 import { HostPath, StackReference } from './stack.ts';
 
@@ -430,6 +443,24 @@ const HostAccess = Type.Object(
   { ...strict, description: 'a map that refuses privileges, host paths and the like in all other stacks' },
 );
 
+const Rehearsals = Type.Object(
+  {
+    timeout: Type.Optional({
+      ...Timeout,
+      description: 'the time limit of one rehearsal, such as "30m"',
+      default: '1h',
+    }),
+    memory: Type.Optional(
+      Type.String({
+        pattern: '^(?:[1-9][0-9]{1,6}(?:m|MiB)|[1-9][0-9]{0,3}(?:g|GiB))$',
+        description: 'the memory limit of each container of a rehearsal, such as "512m" or "4g"',
+        default: '2g',
+      }),
+    ),
+  },
+  { ...strict, description: 'a map with the limits of rehearsals' },
+);
+
 export const Controller = Type.Object(
   {
     ...documentHeader('Controller'),
@@ -446,6 +477,7 @@ export const Controller = Type.Object(
     vault: Type.Optional(Vault),
     secrets: Type.Optional(Secrets),
     archives: Type.Optional(Archives),
+    rehearsals: Type.Optional(Rehearsals),
     api: Type.Optional(Api),
     notify: Type.Optional(Type.Array(Receiver, { description: 'the receivers of notifications' })),
     heartbeat: Type.Optional(Heartbeat),

@@ -199,6 +199,16 @@ const simpleActions = {
     },
     strict,
   ),
+  rehearse: Type.Object(
+    {
+      rehearse: Type.Literal(true, {
+        description: '`true`; the update is first tried on a copy of the latest archive',
+      }),
+      timeout: commonFields.timeout,
+      on_failure: commonFields.on_failure,
+    },
+    strict,
+  ),
   sleep: Type.Object({ sleep: Duration, ...commonFields }, strict),
 };
 
@@ -303,6 +313,7 @@ const PHASES_WITHOUT_SERVICES: ReadonlySet<HookPhase> = new Set(['pre_install', 
 
 /** Returns why an action cannot run in a phase, or null if it can. */
 export function checkActionPhase(phase: HookPhase, verb: string, context: string | null): string | null {
+  if (verb === 'rehearse') return phase === 'pre_update' ? null : 'only an update can be rehearsed';
   if (verb === 'exec' || (verb === 'job' && context === 'exec'))
     return PHASES_WITHOUT_EXEC.has(phase)
       ? `exec needs a running container, and the stack may have none in ${phase}`

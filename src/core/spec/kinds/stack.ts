@@ -53,6 +53,13 @@ export const stackSettingFields = {
   onDataLeft: Type.Optional(
     oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`', default: 'warn' }),
   ),
+  safeUpdates: Type.Optional(
+    Type.Boolean({
+      description:
+        'true or false: whether to rehearse each update, and to back up before it; as a default, it applies to the stacks that have backups',
+      default: false,
+    }),
+  ),
   oneShotAttempts: Type.Optional(
     Type.Integer({
       minimum: 1,

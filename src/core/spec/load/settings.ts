@@ -30,6 +30,7 @@ export type StackSettings = Pick<
   | 'adopt'
   | 'onFailure'
   | 'onDataLeft'
+  | 'safeUpdates'
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
   | 'imageSchedule'
@@ -62,6 +63,9 @@ export function resolveSettings(
     adopt: setting('adopt') ?? false,
     onFailure: setting('onFailure') ?? 'hold',
     onDataLeft: setting('onDataLeft') ?? 'warn',
+    ...(setting('safeUpdates')
+      ? { safeUpdates: doc?.safeUpdates ? ('always' as const) : ('with-backups' as const) }
+      : {}),
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
     ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),

@@ -61,15 +61,20 @@ export function checkHookActions(
         });
       }
       const context = job === null ? null : (contexts.get(job)?.context ?? 'container');
-      const phaseError = checkActionPhase(phase, verb, context);
+      const isNestedGate = verb === 'rehearse' && path.length > 2;
+      const phaseError = isNestedGate ? 'it runs before any other action' : checkActionPhase(phase, verb, context);
       if (phaseError !== null)
         diagnostics.push({
           severity: 'error',
           code: 'HOOK_MISPLACED',
-          summary: `\`${verb}\` is not allowed in ${phase}`,
+          summary: `\`${verb}\` is not allowed in ${isNestedGate ? 'an `if`' : phase}`,
           detail: phaseError,
           help:
-            verb === 'exec' || context === 'exec' ? 'use a job with `context: container`' : 'move it to a later phase',
+            verb === 'rehearse'
+              ? 'move it to the top of `pre_update`'
+              : verb === 'exec' || context === 'exec'
+                ? 'use a job with `context: container`'
+                : 'move it to a later phase',
           place: checked.place([...actionPath, verb], 'key'),
         });
       for (const { service, path: servicePath } of services === null ? [] : listActionServices(action))

@@ -1,4 +1,5 @@
 // Creates the steps of a deploy, in order.
+
 import type { Step } from '../../../engine/step.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
@@ -9,6 +10,7 @@ import { materialize } from './materialize.ts';
 import { mintSecrets } from './mint-secrets.ts';
 import { record } from './record.ts';
 import { createFinishHooksStep, createHooksStep } from './run-hooks.ts';
+import { backUpBeforeUpdate, rehearseUpdate } from './safeguards.ts';
 import { settle } from './settle.ts';
 
 export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
@@ -24,8 +26,10 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     createFinishHooksStep(run),
     mintSecrets(run),
     watchServices(run, abortWhenSuperseded(run, pullImages(run))),
+    watchServices(run, abortWhenSuperseded(run, rehearseUpdate(run))),
     materialize(run),
     watchServices(run, abortWhenSuperseded(run, buildImages(run))),
+    watchServices(run, backUpBeforeUpdate(run)),
     watchServices(run, createHooksStep(run, 'before')),
     watchServices(run, converge(run, convergeMs)),
     watchServices(run, settle(run, getTimeout)),

@@ -41,6 +41,8 @@ export interface SyntheticStackInput {
   readonly live: FleetSnapshot | null;
   /** Maps the providers that are restored before this stack to their synthetic commits. */
   readonly plannedProviders: ReadonlyMap<string, string>;
+  /** Replaces the files of the archive. */
+  readonly files?: readonly SyntheticFile[];
   /** The file blobs are read from this store to compute their git IDs. */
   readonly archives: ArchiveStore;
   readonly signal: AbortSignal;
@@ -72,7 +74,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
   const isApp =
     isMissing('app') && isMissing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
   const integrate = resolveIntegrations(manifest, isMissing('integrate') ? declared : null, overrides);
-  const stackFiles = await collectStackFiles(input, declared, isApp);
+  const stackFiles = input.files ?? (await collectStackFiles(input, declared, isApp));
   for (const { path, sealed } of stackFiles)
     if (sealed)
       lines.push(
@@ -93,7 +95,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     'fleet.yaml',
     createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
   );
-  const { enclosed } = overrides;
+  const { enclosed, rehearsal } = overrides;
   const privateData = await planPrivateData(
     input.ctx,
     input.archive,
@@ -111,6 +113,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
+    ...(rehearsal ? { rehearsal } : {}),
     ...(privateData ? { private: privateData } : {}),
     ...(overrides.images === 'current' ? { images: 'current' as const } : {}),
     ...collectMintExpressions(manifest, overrides),

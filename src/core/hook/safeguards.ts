@@ -1,0 +1,29 @@
+// Finds what must happen before a stack's update: a rehearsal, and a backup.
+import { parseDuration } from '../spec/duration.ts';
+import type { Action } from '../spec/kinds/hooks.ts';
+import type { LoadedStack } from '../spec/loaded.ts';
+
+export interface Safeguards {
+  /** Null if the update is not rehearsed. */
+  readonly rehearsal: { readonly timeoutMs: number | null; readonly onFailure: 'abort' | 'continue' } | null;
+  /** False too if a `backup` action takes the backup. */
+  readonly takesBackup: boolean;
+}
+
+export const NO_SAFEGUARDS: Safeguards = { rehearsal: null, takesBackup: false };
+
+/** Returns undefined if the stack has none. */
+export function findSafeguards({ hooks, safeUpdates }: LoadedStack, hasBackups: () => boolean): Safeguards | undefined {
+  const actions = (hooks['pre_update'] ?? []) as readonly Action[];
+  // The stack's actions follow the app's, and its settings win.
+  const declared = actions.findLast((action) => 'rehearse' in action);
+  const isSafe = safeUpdates === 'always' || (safeUpdates === 'with-backups' && hasBackups());
+  if (!declared && !isSafe) return undefined;
+  return {
+    rehearsal: {
+      timeoutMs: declared?.timeout === undefined ? null : parseDuration(declared.timeout),
+      onFailure: declared?.on_failure ?? 'abort',
+    },
+    takesBackup: isSafe && !actions.some((action) => 'backup' in action),
+  };
+}

@@ -1,0 +1,46 @@
+// The result of trying an update on a copy of a stack's data.
+import { formatDuration } from '../spec/duration.ts';
+
+export interface Rehearsal {
+  readonly stack: string;
+  /** The commit that was rehearsed. */
+  readonly revision: string;
+  /** `inconclusive` says nothing about the update: the rehearsal could not run, or had no data to run on. */
+  readonly outcome: 'passed' | 'failed' | 'inconclusive';
+  /** The error code, or an empty string if it passed. */
+  readonly code: string;
+  /** Redacted, but it may quote the stack's data. */
+  readonly message: string;
+  /** Where it ended, such as `restore`, `build`, `pre_update`, `settle` or `test`. Null if it passed. */
+  readonly step: string | null;
+  /** The last log lines of what failed. Like the message, they may quote data. */
+  readonly log: readonly string[];
+  /** The ID of the archive, or an empty string if there is none. */
+  readonly archive: string;
+  /** The age of the archive when the rehearsal began. */
+  readonly archiveAgeMs: number | null;
+  /** The update's hook jobs, commands and one-shot services. */
+  readonly migrations: readonly { readonly name: string; readonly durationMs: number }[];
+  /** How long the update took on the copy, including its builds and the settle time. Null if it did not start. */
+  readonly updateMs: number | null;
+  /** What the real update does or has, and the copy did not. */
+  readonly notExercised: readonly string[];
+  readonly atMs: number;
+  readonly durationMs: number;
+}
+
+export interface RehearsalLimits {
+  readonly timeoutMs: number;
+  /** For each container. */
+  readonly memoryBytes: number;
+}
+
+export const DEFAULT_REHEARSAL_LIMITS: RehearsalLimits = { timeoutMs: 60 * 60_000, memoryBytes: 2 * 1024 ** 3 };
+
+/** Says how the rehearsal ended, in one line. */
+export function summarizeRehearsal({ outcome, step, message }: Rehearsal): string {
+  return outcome === 'failed' ? `failed at ${step}: ${message}` : `${outcome}: ${message}`;
+}
+
+export const describeTimeLimit = (timeoutMs: number): string =>
+  `it took longer than ${formatDuration(timeoutMs)}; raise \`rehearsals.timeout\` in windlass.yaml`;

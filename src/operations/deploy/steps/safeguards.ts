@@ -1,0 +1,86 @@
+// The deploy steps that rehearse an update and back the stack up before it.
+import { listAnonymousMounts, listProjectContainers } from '../../../core/diff/containers.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { Safeguards } from '../../../core/hook/safeguards.ts';
+import { listServiceMounts } from '../../../core/state/bind-mounts.ts';
+import { isOutageCode } from '../../../core/status/fault-reason.ts';
+import { type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
+import { planKey } from '../../../engine/cache.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
+import { findDueSafeguards } from '../../hooks/due-phases.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+
+const rehearsedKey = planKey<true>('rehearsed');
+
+async function loadDue(
+  run: DeployRun,
+  { cache }: StepContext,
+  stack: string,
+): Promise<{ evaluated: EvaluatedStack } & Safeguards> {
+  const evaluated = await getEvaluation(run, { cache, fresh: false }, stack);
+  return { evaluated, ...findDueSafeguards(evaluated, run.deps.store.attempt(stack)) };
+}
+
+/** Runs before the files are written, so that a failure leaves the live stack as it is. */
+export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
+  return {
+    name: 'rehearse',
+    title: 'rehearse the update',
+    touches: 'runtime',
+    applicable: async (ctx, { payload }) => (await loadDue(run, ctx, payload.stack)).rehearsal !== null,
+    check: (ctx, { payload }) => ctx.cache.get(rehearsedKey.at(payload.stack)) === true,
+    async execute(ctx, { payload }) {
+      const { evaluated, rehearsal } = await loadDue(run, ctx, payload.stack);
+      if (!run.ctx.rehearseUpdate) throw new Error('this context cannot rehearse an update');
+      const result = await run.ctx.rehearseUpdate(evaluated, {
+        signal: ctx.signal,
+        note: (line) => ctx.note(line),
+        timeoutMs: rehearsal?.timeoutMs ?? null,
+        // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
+        reusesFailure: run.getNewest !== undefined,
+      });
+      const fault = judge(result, evaluated);
+      if (fault && rehearsal?.onFailure !== 'continue') throw fault;
+      ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizeRehearsal(result)}`);
+      ctx.cache.set(rehearsedKey.at(payload.stack), true);
+    },
+  };
+}
+
+/** Returns the error that keeps the update from the live stack, or null. */
+function judge(result: Rehearsal, evaluated: EvaluatedStack): Fault | null {
+  const { outcome, code, log, stack } = result;
+  if (outcome === 'passed') return null;
+  if (code === 'REHEARSAL_NO_DATA' && isStateless(evaluated)) return null;
+  const data = { stack, log };
+  if (outcome === 'failed') {
+    // The last lines are often the only place where a service says why it did not start.
+    const quote = log.length > 0 ? `; its log ends with: ${log.slice(-3).join(' | ')}` : '';
+    return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal(result)}${quote}`, { data });
+  }
+  const message = `the update cannot be rehearsed: ${result.message}`;
+  return new Fault(isOutageCode(code as Fault['code']) ? (code as Fault['code']) : 'REHEARSAL_INCONCLUSIVE', message, {
+    data,
+  });
+}
+
+/** Such a stack has no data that a rehearsal could miss. */
+const isStateless = ({ applied, index, resolved: { desired } }: EvaluatedStack): boolean =>
+  (applied?.desired.services ?? []).flatMap(listServiceMounts).every(({ readOnly }) => readOnly) &&
+  listProjectContainers(index, desired.project).every((container) => listAnonymousMounts(container).length === 0);
+
+/** A retry keeps the backup of the first attempt, whose hooks may have changed the data since. */
+export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
+  return {
+    name: 'back-up',
+    title: 'back up before the update',
+    touches: 'runtime',
+    applicable: async (ctx, { payload }) => (await loadDue(run, ctx, payload.stack)).takesBackup,
+    check: (_ctx, { payload }) => run.deps.store.attempt(payload.stack)?.backup !== undefined,
+    async execute(ctx, { payload }) {
+      if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
+      await run.ctx.createArchive(payload.stack, ctx.signal);
+    },
+  };
+}

@@ -1,0 +1,115 @@
+// Tries a stack's update on a copy of its latest archive, and records the result.
+import { asFault, Fault } from '../../core/fault.ts';
+import {
+  DEFAULT_REHEARSAL_LIMITS,
+  describeTimeLimit,
+  type Rehearsal,
+  summarizeRehearsal,
+} from '../../core/status/rehearsal.ts';
+import type { Source } from '../../ports/source.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { isLeaseLost, runUnfenced } from '../../state/lease-scope.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { RunRecorder } from '../guards/run-recorder.ts';
+import { withStackRun } from '../guards/with-stack-run.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { cleanUpDrills } from '../restore/drill/clean-up.ts';
+import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
+import { withDrillLease } from '../restore/drill/drill-lease.ts';
+import { storeRehearsal } from './stored-results.ts';
+import { Trial } from './trial.ts';
+
+export interface RehearsalSubject {
+  readonly stack: string;
+  /** The commit for which the result is recorded. */
+  readonly revision: string;
+  /** Evaluates the update as the live stack would get it. Throws InvalidStack, or the Fault that refuses it. */
+  plan(signal: AbortSignal): Promise<EvaluatedStack>;
+  /** Reads the update's files. By default, the context's source does. */
+  readonly source?: Pick<Source, 'blob'>;
+  /** It is stored with the result. */
+  readonly basis?: string;
+}
+
+export interface RehearseOptions extends CopyOptions {
+  readonly trigger: string;
+  /** Whether to wait for other drills and rehearsals, or to give way to them. */
+  readonly turn: 'wait' | 'yield';
+  /** Replaces the time limit of the settings. */
+  readonly timeoutMs?: number | null;
+}
+
+const RESULTS = {
+  passed: { outcome: 'succeeded', level: 'info', reason: 'Rehearsed' },
+  failed: { outcome: 'failed', level: 'error', reason: 'RehearsalFailed' },
+  inconclusive: { outcome: 'inconclusive', level: 'warning', reason: 'RehearsalInconclusive' },
+} as const;
+
+/**
+ * Changes nothing of the live stack, and removes the copy in every case. Throws CANCELLED, LOCK_HELD if it yields to a
+ * running drill, or the Fault of a cleanup that had to come first.
+ */
+export function rehearse(
+  parent: OperationContext,
+  subject: RehearsalSubject,
+  options: RehearseOptions,
+): Promise<Rehearsal> {
+  const ctx = parent.forStack(subject.stack);
+  return withDrillLease(ctx, options, (signal) =>
+    withStackRun(ctx.deps, { operation: 'drill', stack: subject.stack }, { signal, leases: [] }, (signal, run) =>
+      runRehearsal(ctx, subject, { ...options, signal }, run),
+    ),
+  );
+}
+
+async function runRehearsal(
+  ctx: OperationContext,
+  subject: RehearsalSubject,
+  options: RehearseOptions,
+  run: RunRecorder,
+): Promise<Rehearsal> {
+  const { clock, settings } = ctx.deps;
+  const { signal, trigger } = options;
+  const limits = settings.rehearsals ?? DEFAULT_REHEARSAL_LIMITS;
+  const timeoutMs = options.timeoutMs ?? limits.timeoutMs;
+  await cleanUpDrills(ctx, signal);
+  run.start({ operation: 'rehearsal', trigger, revision: subject.revision, digest: '', hooks: [] });
+  const deadline = new AbortController();
+  const timeout = new Fault('REHEARSAL_INCONCLUSIVE', describeTimeLimit(timeoutMs));
+  const timer = clock.sleep(timeoutMs, deadline.signal, true).then(
+    () => deadline.abort(timeout),
+    () => {},
+  );
+  const trial = new Trial(ctx, subject, run, limits, {
+    ...options,
+    signal: AbortSignal.any([signal, deadline.signal]),
+  });
+  try {
+    const error = await trial.run().then(
+      () => null,
+      (error: unknown) => (deadline.signal.aborted ? timeout : error),
+    );
+    if (signal.aborted || isLeaseLost(error)) throw asFault(signal.aborted ? signal.reason : error, 'CANCELLED');
+    const { result, key } = await trial.conclude(error);
+    storeRehearsal(ctx.deps, { result, key, ...(subject.basis !== undefined && { basis: subject.basis }) });
+    recordResult(ctx.deps, run, result);
+    return result;
+  } catch (error) {
+    if (signal.aborted) runUnfenced(() => run.finish('cancelled', asFault(error, 'CANCELLED').message));
+    throw error;
+  } finally {
+    deadline.abort();
+    await timer;
+    await removeCopies(ctx, options.note);
+  }
+}
+
+function recordResult(deps: Dependencies, run: RunRecorder, rehearsal: Rehearsal): void {
+  const { outcome, ...event } = RESULTS[rehearsal.outcome];
+  const { stack, revision } = rehearsal;
+  const message = `the rehearsal ${rehearsal.outcome === 'inconclusive' ? 'was ' : ''}${summarizeRehearsal(rehearsal)}`;
+  publishEvent(deps, { stack, ...event, message, revision });
+  run.update({ rehearsal });
+  run.finish(outcome, rehearsal.outcome === 'failed' ? summarizeRehearsal(rehearsal) : rehearsal.message);
+}

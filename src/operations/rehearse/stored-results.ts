@@ -1,0 +1,50 @@
+// Stores the results of rehearsals, and identifies what a result holds for.
+import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { ArchivedImages } from '../../core/images/archived-images.ts';
+import { findBuildDigest } from '../../core/images/pins.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { digestDeployHooks, digestPhase } from '../hooks/hooks-digest.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { Member } from '../restore/drill/copies.ts';
+
+/** Enough for the open pull requests of one stack. */
+const MAX_RESULTS = 50;
+
+/** Newest first. */
+export const listRehearsals = ({ state }: Pick<Dependencies, 'state'>, stack: string): readonly StoredRehearsal[] =>
+  state.stack.rehearsals.get(stack) ?? [];
+
+export function storeRehearsal(deps: Dependencies, stored: StoredRehearsal): void {
+  const { stack, revision } = stored.result;
+  const others = listRehearsals(deps, stack).filter(({ result }) => result.revision !== revision);
+  deps.state.stack.rehearsals.put(stack, [stored, ...others].slice(0, MAX_RESULTS));
+}
+
+/** The images that a deploy would run, as far as they are known. A build without a pin has yet to happen. */
+export const listExactImages = (desired: Desired, pins: ImagePins, index: ObservedIndex): ArchivedImages['images'] =>
+  desired.services.map((service) => {
+    const pin = pins[service.name];
+    const isTagged = !desired.swarm && findBuildDigest(desired, service) === undefined;
+    const imageId = pin?.id ?? (isTagged ? findObservedImage(index, service.image)?.id : null) ?? null;
+    return { service: service.name, reference: service.image, digest: pin?.digest ?? null, imageId };
+  });
+
+/** It leaves out the commit, so that the result of a pull request still holds after its merge. */
+export function computeRehearsalKey(update: EvaluatedStack, members: readonly Member[], index: ObservedIndex): string {
+  const { resolved, images, applied } = update;
+  return digestParts(
+    resolved.planDigest,
+    digestDeployHooks(update),
+    digestPhase(update, 'test'),
+    JSON.stringify([
+      listExactImages(resolved.desired, images.pins, index).map(({ imageId }) => imageId),
+      members.map(({ archive }) => archive),
+      applied?.desired.digest,
+      applied?.imageIds,
+    ]),
+  );
+}

@@ -1,0 +1,139 @@
+// Deploys a revision of the live stack onto its copy, as an ordinary update.
+
+import { MANIFEST_VERSION } from '../../core/archive/manifest.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { Fault } from '../../core/fault.ts';
+import { flattenOutline } from '../../core/hook/outline.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { HookRecord } from '../../core/status/event.ts';
+import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { putGeneration } from '../../state/data-generations.ts';
+import type { OperationContext } from '../context.ts';
+import { deploy } from '../deploy/deploy.ts';
+import { NO_OUTGOING_STACKS } from '../reconcile/port-and-name-conflicts.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { type CopyOptions, type Member, toCopyName } from '../restore/drill/copies.ts';
+import { type CopyContexts, putCopyCommit, type Revision } from './copy-commit.ts';
+import { listExactImages } from './stored-results.ts';
+
+/** The names that a result gives the deploy's steps. */
+const STEP_NAMES: Readonly<Record<string, string>> = {
+  'pull-images': 'pull',
+  materialize: 'files',
+  'build-images': 'build',
+  'pre-hooks': 'pre_update',
+  converge: 'start',
+  'post-hooks': 'post_update',
+};
+
+export interface CopyUpdate {
+  readonly hooks: readonly HookRecord[];
+  readonly migrations: Rehearsal['migrations'];
+  readonly durationMs: number;
+  readonly failure: { readonly step: string; readonly fault: Fault } | null;
+}
+
+/** Evaluates the copy at the revision, with the very images that `pins` give the live stack. */
+export async function planCopyUpdate(
+  contexts: CopyContexts,
+  member: Member,
+  revision: Revision,
+  pins: ImagePins,
+  signal: AbortSignal,
+): Promise<EvaluatedStack> {
+  const ctx = contexts.isolated;
+  const name = toCopyName(ctx, member.stack);
+  const snapshot = await ctx.reader.read(await putCopyCommit(contexts, member, revision, signal));
+  const index = await ctx.observer.observe('known');
+  const images = listExactImages(revision.resolved.desired, pins, index);
+  const [evaluation] = await ctx.evaluator.evaluate(
+    [name],
+    snapshot,
+    await ctx.observer.observe([ctx.deps.store.applied(name)!.project]),
+    // The live stack's evaluation has judged what the update leaves behind.
+    { ...NO_OUTGOING_STACKS, startsEmpty: [name] },
+    undefined,
+    { archived: { images, version: MANIFEST_VERSION, hasOtherVars: false } },
+  );
+  if (evaluation?.kind === 'evaluated') return evaluation;
+  if (evaluation?.kind === 'refused') throw evaluation.fault;
+  throw new InvalidStack(evaluation?.diagnostics ?? snapshot.fleet.diagnostics);
+}
+
+/** The copy knows its volumes by their keys, and the engine by their names. An update can change either alone. */
+export function followVolumes(
+  { deps: { state } }: OperationContext,
+  copy: string,
+  before: Desired,
+  after: Desired,
+): void {
+  const generation = state.stack.generations.get(copy);
+  if (!generation) return;
+  const volumes = { ...generation.volumes };
+  for (const { key, name } of after.volumes) {
+    const staged = generation.volumes[before.volumes.find((volume) => volume.name === name)?.key ?? ''];
+    if (staged === undefined) delete volumes[key];
+    else volumes[key] = staged;
+  }
+  putGeneration(state, copy, { ...generation, volumes });
+}
+
+/** A failure of the deploy is returned. */
+export async function updateCopy(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  { signal, note }: CopyOptions,
+): Promise<CopyUpdate> {
+  const { clock } = ctx.deps;
+  const { name } = evaluated;
+  const startedAtMs = clock.nowMs();
+  let step = 'start';
+  const { failures, runs } = await deploy({
+    ctx,
+    stacks: [evaluated],
+    layers: [[name]],
+    trigger: 'rehearsal',
+    signal,
+    progress: {
+      onStepStart(_phase, _target, started) {
+        step = STEP_NAMES[started] ?? started;
+      },
+      onNote: (_phase, _target, _step, _slot, line) => note?.(line),
+    },
+  });
+  const durationMs = clock.nowMs() - startedAtMs;
+  const hooks = runs[0]?.hooks ?? [];
+  const fault =
+    failures.get(name) ??
+    (ctx.deps.store.attempt(name) && new Fault('CANCELLED', `the update of ${name} did not finish`));
+  return {
+    hooks,
+    migrations: [...listHookMigrations(hooks), ...(await listOneShots(ctx, evaluated, startedAtMs))],
+    durationMs,
+    failure: fault && { step: String(fault.data['phase'] ?? step), fault },
+  };
+}
+
+const listHookMigrations = (hooks: readonly HookRecord[]): Rehearsal['migrations'] =>
+  hooks.flatMap(({ phase, actions, outline = [] }) => {
+    const commands = flattenOutline(outline).filter(({ kind }) => kind === 'job' || kind === 'exec');
+    return actions
+      .filter(({ id, tries }) => tries > 0 && commands.some((command) => command.id === id))
+      .map(({ name, durationMs }) => ({ name: `${phase}: ${name}`, durationMs }));
+  });
+
+async function listOneShots(
+  ctx: OperationContext,
+  { resolved: { desired } }: EvaluatedStack,
+  sinceMs: number,
+): Promise<Rehearsal['migrations']> {
+  const containers = listProjectContainers(await ctx.observer.observe([desired.project]), desired.project);
+  return containers.flatMap(({ service, state, detail, exitCode }) => {
+    const { oneShot } = desired.services.find(({ name }) => name === service) ?? {};
+    const [startMs, endMs] = [Date.parse(detail?.startedAt ?? ''), Date.parse(detail?.finishedAt ?? '')];
+    const hasRun = state === 'exited' && (oneShot ?? exitCode === 0) && endMs >= sinceMs;
+    return hasRun ? [{ name: `service ${service}`, durationMs: endMs - startMs }] : [];
+  });
+}

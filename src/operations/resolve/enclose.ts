@@ -1,0 +1,41 @@
+// The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
+import { join, resolve } from 'node:path';
+import { sandboxProject } from '../../core/render/sandbox.ts';
+import { getDecryptedDir } from '../sops/plaintext.ts';
+import { replaceScratch, type Scratch } from './inputs/scratch.ts';
+import type { Resolution } from './resolution.ts';
+
+/** `model` has the paths of the scratch copy. Throws InvalidStack if the project cannot be isolated. */
+export function encloseModel(resolution: Resolution, model: string, scratch: Scratch): string {
+  const { deps, stack, variant, treeDir } = resolution;
+  const { text, omitted, images, obstacles } = sandboxProject(model, {
+    ...variant,
+    providers: variant.enclosed ?? [],
+    // A later stage gives the copy its own folder for a path that leaves the repository.
+    directory: scratch.root,
+    isSwarm: stack.runtime === 'swarm',
+  });
+  const [obstacle] = obstacles;
+  if (obstacle)
+    throw resolution.invalid({
+      code: 'HOST_ACCESS_REFUSED',
+      summary: `the stack cannot be isolated: ${replaceScratch(obstacle, scratch, treeDir)}`,
+      help: 'move those files into the repository',
+    });
+  // The restored folders stay where they were staged, and a job must find them there too.
+  const staged = Object.entries(variant.generation?.folders ?? {}).map(([path, to]) => [
+    join(treeDir, path),
+    resolve(treeDir, to),
+  ]);
+  resolution.desiredFields = {
+    ...resolution.desiredFields,
+    privatePaths: { ...resolution.desiredFields.privatePaths, ...Object.fromEntries(staged) },
+    sandbox: {
+      folders: [treeDir, getDecryptedDir(deps.settings.stateDir, stack.name)],
+      omitted,
+      images,
+      ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),
+    },
+  };
+  return text;
+}

@@ -1,0 +1,145 @@
+// Removes what drills and rehearsals have created, also after a crash.
+
+import { Fault } from '../../../core/fault.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import { isAnonymousName } from '../../../core/storage/location.ts';
+import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
+import { runUnderLeases } from '../../../state/lease-scope.ts';
+import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
+import type { ActiveDrillRecord } from '../../../state/records/drill.ts';
+import { toVolumeKey } from '../../../state/scopes/volume.ts';
+import type { State } from '../../../state/state.ts';
+import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
+import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { closeRun } from '../../guards/interrupted-runs.ts';
+import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
+import { toFirstBootName } from '../first-boot.ts';
+import { toDrillLease, withDrillLease } from './drill-lease.ts';
+
+const listActiveDrills = (state: State, node: string): readonly ActiveDrillRecord[] =>
+  state.archive.activeDrills.list().filter(({ stack }) => getNodeName(stack) === node);
+
+/**
+ * Deletes the stack state of interrupted drills, so that their hooks are not resumed. Call it before resuming other
+ * work. It does nothing while a drill is running.
+ */
+export function abandonInterruptedDrills(deps: Dependencies): void {
+  const { state } = deps;
+  for (const node of new Set(state.archive.activeDrills.list().map(({ stack }) => getNodeName(stack)))) {
+    const held = tryAcquireLease(deps, node);
+    if (held === null) continue;
+    try {
+      runUnderLeases(held.leases, () => {
+        for (const { names } of listActiveDrills(state, node))
+          for (const name of names) state.clearStack(name, 'reset');
+      });
+    } finally {
+      held.release();
+    }
+  }
+}
+
+function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
+  try {
+    return acquireLeases(deps, [toDrillLease(node)], { exclusive: true });
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
+    throw error;
+  }
+}
+
+/** Cleans up after the interrupted drills on the context's node, unless one is running there. Returns their stacks. */
+export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  if (listActiveDrills(ctx.deps.state, ctx.node.name).length === 0) return [];
+  try {
+    return await withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal));
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'LOCK_HELD') return [];
+    throw error;
+  }
+}
+
+/** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
+export async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const { state, store } = ctx.deps;
+  const cleaned: string[] = [];
+  for (const record of listActiveDrills(state, ctx.node.name)) {
+    const volumes = await recordAnonymousVolumes(ctx, record.id);
+    // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
+    // volumes of another project.
+    const names = [...record.names].reverse();
+    // The records of the restores outlast the stacks' own state, which an interrupted cleanup may have cleared.
+    const plans = [...state.request.restores.entries(`${DRILL_RESTORE_PREFIX}${record.id}-`).values()].map(
+      ({ plan }) => plan,
+    );
+    const onSwarm = plans.flatMap(({ target, volumeNodes }) => (volumeNodes ? [target, toFirstBootName(target)] : []));
+    for (const name of names) {
+      const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
+      state.clearStack(name, 'reset');
+      await runtime.remove({ project: getProjectName(name) }, signal);
+    }
+    for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
+    for (const name of names) await removeScratchStack(ctx, name, signal);
+    for (const volume of volumes) await requireArchiveTools(ctx.deps).payloads.removeVolume(volume, signal);
+    deleteRestoreRecords(state, record);
+    for (const run of store.runs({ stack: record.stack, outcome: 'running' }))
+      if (run.id === record.id) closeRun(ctx.deps, run);
+    state.archive.activeDrills.delete(record.id);
+    cleaned.push(record.stack);
+  }
+  return cleaned;
+}
+
+/** Only its container shows whose an anonymous volume is, so call this before any is removed or replaced. */
+export async function recordAnonymousVolumes(ctx: OperationContext, id: string): Promise<readonly string[]> {
+  const { activeDrills } = ctx.deps.state.archive;
+  const record = activeDrills.get(id);
+  if (!record) return [];
+  const projects = record.names.map(getProjectName);
+  const mounted = (await ctx.observer.observe('known')).observed.containers
+    .filter(({ project }) => projects.includes(project))
+    .flatMap(({ mounts }) => mounts.flatMap(({ name }) => (name !== '' && isAnonymousName(name) ? name : [])));
+  const volumes = [...new Set([...(record.volumes ?? []), ...mounted])];
+  if (volumes.length > (record.volumes?.length ?? 0)) activeDrills.put(id, { ...record, volumes });
+  return volumes;
+}
+
+async function removeScratchStack(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
+  const { deps } = ctx;
+  const { state, files, settings } = deps;
+  const { payloads } = requireArchiveTools(deps);
+  const { volumes, images } = (await ctx.observer.observe('known')).observed;
+  for (const volume of volumes)
+    if (volume.project === getProjectName(name)) {
+      await payloads.removeVolume(volume.name, signal);
+      state.volume.owners.delete(toVolumeKey(name, volume.name));
+    }
+  // Compose labels what it builds. An image that a container uses is not removed.
+  const built = new Set(state.stack.builtImages.get(name)?.map(({ id }) => id));
+  for (const { id, labels, tags } of images) {
+    const own = tags.filter((tag) => tag.startsWith(`${getProjectName(name)}-`));
+    if (built.has(id) || labels['com.docker.compose.project'] === getProjectName(name))
+      for (const image of tags.length === 0 ? [id] : own) await deps.engine.removeImage(image, signal);
+  }
+  if (built.size > 0) state.stack.builtImages.delete(name);
+  await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
+  deleteSyntheticCommits(state, name, new Set());
+
+  // A deploy may have finished and stored new state since the cleanup began.
+  state.clearStack(name, 'drill-end');
+}
+
+function deleteRestoreRecords(state: State, { id, names, pinsBefore }: ActiveDrillRecord): void {
+  const { restores } = state.request;
+  for (const restoreId of restores.entries(`${DRILL_RESTORE_PREFIX}${id}-`).keys()) restores.delete(restoreId);
+  for (const [archive, previousPin] of Object.entries(pinsBefore)) {
+    // Keep a pin that another operation has set in the meantime.
+    const pin = parseArchivePin(state.archive.pins.get(archive) ?? '');
+    if (pin?.kind !== 'restored' || !names.includes(pin.stack)) continue;
+    if (previousPin === null) state.archive.pins.delete(archive);
+    else state.archive.pins.put(archive, previousPin);
+  }
+}

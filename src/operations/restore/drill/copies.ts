@@ -1,0 +1,191 @@
+// Restores the newest backups of a stack and its providers as isolated copies, for a drill or a rehearsal.
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { Variant } from '../../../core/render/variant.ts';
+import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
+import type { HookRecord } from '../../../core/status/event.ts';
+import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
+import { runPhase } from '../../hooks/run-phase.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import type { TransferListeners } from '../../transfer-meter.ts';
+import { findNameConflict } from '../clone/plan-clone.ts';
+import { toFirstBootName } from '../first-boot.ts';
+import { planRestore } from '../plan/plan-restore.ts';
+import { restore } from '../restore.ts';
+import { cleanUpDrills } from './clean-up.ts';
+import { createDrillVault } from './drill-vault.ts';
+
+const SUFFIX = '-drill';
+
+/** A provider's copy runs on the node of the drilled stack, because a drill's networks do not leave their engine. */
+export const toCopyName = ({ node }: OperationContext, stack: string): string =>
+  formatStackId(`${getProjectName(stack).slice(0, 63 - SUFFIX.length)}${SUFFIX}`, node.name);
+
+export interface CopyOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  readonly onTransfer?: TransferListeners['onTransfer'];
+}
+
+export interface Member {
+  readonly stack: string;
+  readonly archive: string;
+  readonly manifest: Manifest;
+}
+
+const listProviders = ({ integrate }: Manifest): Record<string, string> =>
+  Object.fromEntries(Object.entries(integrate).map(([plug, { provider }]) => [plug, provider]));
+
+/**
+ * Lists providers first and the stack last, each with its newest backup. `plugs` maps further plugs of the stack to
+ * their providers. Throws ARCHIVE_MISSING, because a copy never connects to a live provider.
+ */
+export async function listMembers(
+  deps: Dependencies,
+  stack: string,
+  onArchive: (archive: string) => void,
+  plugs: Readonly<Record<string, string>> = {},
+): Promise<readonly Member[]> {
+  const { archives } = requireArchiveTools(deps);
+  // The store lists the newest archive first.
+  const listed = await archives.store.list();
+  const members: Member[] = [];
+  const seen = new Set<string>();
+  const add = async (name: string, plug: string | null): Promise<void> => {
+    if (seen.has(name)) return;
+    seen.add(name);
+    const newest = listed.find(
+      (entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup',
+    );
+    if (!newest)
+      throw new Fault(
+        'ARCHIVE_MISSING',
+        plug === null
+          ? `stack ${name} has no archive; run \`windlass backup ${name}\` first`
+          : `plug \`${plug}\` needs stack ${name}, which has no archive; run \`windlass backup ${name}\` first, because a copy never uses a live provider`,
+      );
+    if (plug === null) onArchive(newest.id);
+    const { manifest } = await readArchive(archives, newest.id);
+    const edges = [...Object.entries(listProviders(manifest)), ...(plug === null ? Object.entries(plugs) : [])];
+    for (const [key, provider] of edges) await add(provider, key);
+    members.push({ stack: name, archive: newest.id, manifest });
+  };
+  await add(stack, null);
+  return members;
+}
+
+/** The options that connect a copy to the copies of its providers, and to nothing else. */
+export function encloseWith(ctx: OperationContext, providers: Readonly<Record<string, string>>) {
+  const integrate = Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toCopyName(ctx, name)]));
+  return { integrate, enclosed: Object.values(integrate).map(getProjectName) };
+}
+
+/** `id` is that of the run. The caller holds the drill lease, and calls `removeCopies` afterwards, also on failure. */
+export async function restoreCopies(
+  ctx: OperationContext,
+  isolatedCtx: OperationContext,
+  { id, members, rehearsal }: { readonly id: string; readonly members: readonly Member[] } & Pick<Variant, 'rehearsal'>,
+  { signal, note = () => {}, onTransfer }: CopyOptions,
+): Promise<void> {
+  const { state, clock } = ctx.deps;
+  const copies = members.map(({ stack }) => toCopyName(ctx, stack));
+  await assertNamesFree(ctx, copies);
+  // Store the record before creating anything, so that cleanup also works after a crash.
+  state.archive.activeDrills.put(id, {
+    id,
+    stack: members.at(-1)!.stack,
+    startedAtMs: clock.nowMs(),
+    archives: members.map(({ archive }) => archive),
+    names: copies.flatMap((copy) => [toFirstBootName(copy), copy]),
+    pinsBefore: Object.fromEntries(members.map(({ archive }) => [archive, state.archive.pins.get(archive)])),
+  });
+  for (const [index, { stack, archive, manifest }] of members.entries()) {
+    signal.throwIfAborted();
+    const target = toCopyName(ctx, stack);
+    note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
+    const sandbox = { ...encloseWith(ctx, listProviders(manifest)), ...(rehearsal && { rehearsal }) };
+    const planned = await planRestore(isolatedCtx, { stack, target, archive, safety: 'none', ...sandbox }, signal);
+    if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
+    await restore(isolatedCtx, planned.plan, {
+      signal,
+      id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
+      onTransfer,
+      note,
+      backup: () => Promise.reject(new Error('a drill has no live data to back up')),
+    });
+  }
+}
+
+/** Runs the `test` hooks of a copy. Returns false if it has none, and throws if they fail. */
+export async function testCopy(
+  isolatedCtx: OperationContext,
+  copy: string,
+  { signal, note = () => {} }: CopyOptions,
+  onHookEnd: (hook: HookRecord) => void,
+): Promise<boolean> {
+  const { store, clock } = isolatedCtx.deps;
+  const applied = store.applied(copy);
+  if (!applied) throw new Error(`restored stack ${copy} has no applied state`);
+  note('running the test hooks');
+  const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runningRevision: 'this' as const };
+  const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
+  const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
+  if (!result) return false;
+  onHookEnd(toHookRecord(result.state));
+  clearHookRun(isolatedCtx, result);
+  if (result.fault) throw result.fault;
+  return true;
+}
+
+/** It cannot be cancelled, and never throws: if it fails, the record stays for a retry. */
+export async function removeCopies(ctx: OperationContext, note?: (line: string) => void): Promise<void> {
+  await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
+    note?.(`drill cleanup failed and will be retried: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`),
+  );
+}
+
+/** Rejects scratch names that are in use, because the cleanup removes everything under those names. */
+async function assertNamesFree(ctx: OperationContext, copies: readonly string[]): Promise<void> {
+  const live = await readCurrentFleet(ctx);
+  const names = new Set<string>();
+  for (const scratch of copies) {
+    if (names.has(scratch))
+      throw new Fault('USAGE', `cannot restore a copy: two stacks would get the temporary name ${scratch}`);
+    names.add(scratch);
+    for (const name of [scratch, toFirstBootName(scratch)]) {
+      const isDeclared = live?.fleet.stacks.has(name) || live?.fleet.broken.has(name);
+      const owner = isDeclared ? 'a declared stack' : await findNameConflict(ctx, name);
+      if (owner !== null)
+        throw new Fault('USAGE', `cannot restore a copy: its temporary name ${name} is already used by ${owner}`);
+    }
+  }
+}
+
+/** Creates a context that keeps secrets in memory, blocks HTTP hooks and skips `backup` hook actions. */
+export function createIsolatedContext(
+  { deps }: OperationContext,
+  ports: Partial<Pick<Dependencies, 'vault' | 'source'>> = {},
+): OperationContext {
+  const isolatedCtx = new OperationContext({
+    ...deps,
+    vault: createDrillVault(deps.clock, deps.hide),
+    net: {
+      http: ({ url }) =>
+        Promise.reject(
+          new Fault(
+            'HOOK_FAILED',
+            `cannot request ${url}: HTTP hooks are blocked during a drill; use a job in a container`,
+          ),
+        ),
+      lookup: async () => [],
+    },
+    ...ports,
+  });
+  isolatedCtx.createArchive = async () => {};
+  return isolatedCtx;
+}

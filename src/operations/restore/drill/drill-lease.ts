@@ -1,0 +1,75 @@
+// Lets the drills and rehearsals of a node take turns. Work that nobody waits for gives way to work that someone does.
+import { Fault } from '../../../core/fault.ts';
+import { formatStackId } from '../../../core/state/stack-id.ts';
+import { isLeaseLost } from '../../../state/lease-scope.ts';
+import type { OperationContext } from '../../context.ts';
+import { withLeases } from '../../guards/with-leases.ts';
+
+const POLL_MS = 500;
+/** A waiting process repeats its claim at every poll, so an older one is that of a process that has ended. */
+const CLAIM_EXPIRY_MS = 5_000;
+
+/** Each node has its own lease, so that none waits for another. */
+export const toDrillLease = (node: string): string => formatStackId('@drill', node);
+
+export interface TurnOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  /**
+   * - `wait`: waits for the lease, and cancels a holder that yields.
+   * - `yield`: is cancelled as soon as another waits.
+   * Without `wait`, a lease that is taken throws LOCK_HELD.
+   */
+  readonly turn?: 'wait' | 'yield';
+}
+
+export async function withDrillLease<T>(
+  ctx: OperationContext,
+  { signal, note, turn }: TurnOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { deps, node } = ctx;
+  const { drillClaims } = deps.state.archive;
+  for (let tries = 1; ; tries++) {
+    let hasStarted = false;
+    try {
+      return await withLeases(deps, [toDrillLease(node.name)], { signal, exclusive: true }, (signal) => {
+        hasStarted = true;
+        if (tries > 1) drillClaims.delete(node.name);
+        return turn === 'yield' ? runUntilClaimed(ctx, signal, work) : work(signal);
+      });
+    } catch (error) {
+      const isBusy = !hasStarted && error instanceof Fault && error.code === 'LOCK_HELD' && !isLeaseLost(error);
+      if (!isBusy || turn !== 'wait') throw error;
+    }
+    if (tries === 1) note?.('waiting for another drill or rehearsal to end');
+    drillClaims.put(node.name, deps.clock.nowMs());
+    await deps.clock.sleep(POLL_MS, signal);
+  }
+}
+
+async function runUntilClaimed<T>(
+  { deps: { state, clock }, node }: OperationContext,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const isClaimed = (): boolean => {
+    const claimedAtMs = state.archive.drillClaims.get(node.name);
+    return claimedAtMs !== null && Math.abs(clock.nowMs() - claimedAtMs) < CLAIM_EXPIRY_MS;
+  };
+  const reason = new Fault('CANCELLED', 'a deploy or an operator needs the node for a rehearsal');
+  if (isClaimed()) throw reason;
+  const ended = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (!isClaimed()) await clock.sleep(POLL_MS, ended.signal, true);
+    ended.abort(reason);
+  };
+  // If the state cannot be read, the work goes on, and fails by itself at its next write.
+  const watching = watch().catch(() => {});
+  try {
+    return await work(AbortSignal.any([signal, ended.signal]));
+  } finally {
+    ended.abort(reason);
+    await watching;
+  }
+}
