@@ -3,7 +3,7 @@ import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
 import { asList, asMap, type Fields } from '../host-access/key-rules.ts';
-import type { Sandbox } from '../state/sandbox.ts';
+import type { Sandbox } from '../state/desired.ts';
 import { toAnonymousKey } from './private-data.ts';
 import type { Variant } from './variant.ts';
 

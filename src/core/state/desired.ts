@@ -3,7 +3,6 @@
 
 import type { MountSource } from '../render/mounts/mount-sources.ts';
 import type { DesiredSwarm, SwarmModel } from '../swarm/desired.ts';
-import type { Sandbox } from './sandbox.ts';
 
 /** A service's container, reduced to the values that are recorded after `up`. */
 export interface CreatedContainer {
@@ -166,6 +165,18 @@ export interface DecryptedFile {
   /** The digest of the ciphertext and its file mode. */
   readonly digest: string;
   readonly executable: boolean;
+}
+
+/** What the sandbox of a drill or rehearsal has done to a stack. */
+export interface Sandbox {
+  /** The only folders of the host that the copy may mount. */
+  readonly folders: readonly string[];
+  /** Describes the access that the original has and the copy lacks. */
+  readonly omitted: readonly string[];
+  /** Maps the normalized name of each image that the original builds to the copy's build of it. */
+  readonly images: Readonly<Record<string, string>>;
+  /** Set for a rehearsal, with the limit of each container. */
+  readonly rehearsal?: { readonly memoryBytes: number };
 }
 
 export interface Desired {

@@ -2,7 +2,7 @@
 
 import { Fault } from '../../core/fault.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
-import { confineJob } from '../../core/state/sandbox.ts';
+import { confineJob } from '../../core/hook/confine-job.ts';
 import { assessService } from '../../core/swarm/health.ts';
 import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';

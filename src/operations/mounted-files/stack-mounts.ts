@@ -11,7 +11,7 @@ import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { type ContainerMount, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
-import { confineJob } from '../../core/state/sandbox.ts';
+import { confineJob } from '../../core/hook/confine-job.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';

@@ -4,7 +4,7 @@ import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { describeAction, flattenActions, isHttpAction } from '../../core/hook/action.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
-import { findJobEscape } from '../../core/state/sandbox.ts';
+import { findJobEscape } from '../../core/hook/confine-job.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Revision } from './copy-commit.ts';
 

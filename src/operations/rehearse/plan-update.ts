@@ -5,7 +5,19 @@ import type { Source } from '../../ports/source.ts';
 import { OperationContext } from '../context.ts';
 import { listOutgoingStacks } from '../lifecycle/prune.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import type { RehearsalSubject } from './rehearse.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+
+export interface RehearsalSubject {
+  readonly stack: string;
+  /** The commit for which the result is recorded. */
+  readonly revision: string;
+  /** Evaluates the update as the live stack would get it. Throws InvalidStack, or the Fault that refuses it. */
+  plan(signal: AbortSignal): Promise<EvaluatedStack>;
+  /** Reads the update's files. By default, the context's source does. */
+  readonly source?: Pick<Source, 'blob'>;
+  /** It is stored with the result. */
+  readonly basis?: string;
+}
 
 /**
  * The commit is resolved with the stack's real secrets and host files, so the caller must trust it that far. `source`

@@ -1,4 +1,5 @@
 // Tries a stack's update on a copy of its latest archive, and records the result.
+import type { RehearsalSubject } from './plan-update.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import {
   DEFAULT_REHEARSAL_LIMITS,
@@ -6,31 +7,17 @@ import {
   type Rehearsal,
   summarizeRehearsal,
 } from '../../core/status/rehearsal.ts';
-import type { Source } from '../../ports/source.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost, runUnfenced } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { cleanUpDrills } from '../restore/drill/clean-up.ts';
 import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
 import { withDrillLease } from '../restore/drill/drill-lease.ts';
 import { storeRehearsal } from './stored-results.ts';
 import { Trial } from './trial.ts';
-
-export interface RehearsalSubject {
-  readonly stack: string;
-  /** The commit for which the result is recorded. */
-  readonly revision: string;
-  /** Evaluates the update as the live stack would get it. Throws InvalidStack, or the Fault that refuses it. */
-  plan(signal: AbortSignal): Promise<EvaluatedStack>;
-  /** Reads the update's files. By default, the context's source does. */
-  readonly source?: Pick<Source, 'blob'>;
-  /** It is stored with the result. */
-  readonly basis?: string;
-}
 
 export interface RehearseOptions extends CopyOptions {
   readonly trigger: string;

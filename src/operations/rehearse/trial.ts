@@ -29,7 +29,7 @@ import {
 import type { CopyContexts } from './copy-commit.ts';
 import { explainMissingData, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
-import type { RehearsalSubject } from './rehearse.ts';
+import type { RehearsalSubject } from './plan-update.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 import { type CopyUpdate, followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';
 

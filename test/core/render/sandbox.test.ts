@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { listHostAccess } from '../../../src/core/host-access/compose-access.ts';
 import { toAnonymousKey } from '../../../src/core/render/private-data.ts';
 import { sandboxProject } from '../../../src/core/render/sandbox.ts';
-import { confineJob } from '../../../src/core/state/sandbox.ts';
+import { confineJob } from '../../../src/core/hook/confine-job.ts';
 
 const bind = (source, target) => ({ type: 'bind', source, target });
 function sandbox(model, more = {}) {

@@ -6,7 +6,7 @@ import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } 
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { parseRawJson, toJs } from '../../../core/render/raw-json.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
-import type { Sandbox } from '../../../core/state/sandbox.ts';
+import type { Sandbox } from '../../../core/state/desired.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import { composeLabel } from '../api/objects.ts';
 

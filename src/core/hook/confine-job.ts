@@ -1,20 +1,9 @@
-// What the sandbox of a drill or rehearsal has done to a stack, and the same rules for the stack's jobs.
+// Applies the sandbox of a drill or rehearsal to the stack's jobs.
 import { normalizeImageTag } from '../diff/observed-index.ts';
-import { parseJobMount } from '../hook/mount.ts';
+import { parseJobMount } from './mount.ts';
 import { checkPath } from '../host-access/host-access.ts';
-import type { Desired } from './desired.ts';
-import { locateBindSource } from './relative-bind.ts';
-
-export interface Sandbox {
-  /** The only folders of the host that the copy may mount. */
-  readonly folders: readonly string[];
-  /** Describes the access that the original has and the copy lacks. */
-  readonly omitted: readonly string[];
-  /** Maps the normalized name of each image that the original builds to the copy's build of it. */
-  readonly images: Readonly<Record<string, string>>;
-  /** Set for a rehearsal, with the limit of each container. */
-  readonly rehearsal?: { readonly memoryBytes: number };
-}
+import type { Desired } from '../state/desired.ts';
+import { locateBindSource } from '../state/relative-bind.ts';
 
 type SandboxedStack = Pick<Desired, 'project' | 'projectDir' | 'overlay' | 'privatePaths' | 'sandbox'>;
 
