@@ -7,7 +7,7 @@ import { REFERENCE_DIR, renderPages } from '../scripts/reference/pages.ts';
 import { listSourceFiles } from './cli/source-files.ts';
 
 /** Windlass sets these for its child processes and does not read them from its own environment. */
-const INTERNAL_VARIABLES = ['WINDLASS_EXEC', 'WINDLASS_HOOK', 'WINDLASS_SETTING_', 'WINDLASS_UNREAD'];
+const INTERNAL_VARIABLES = ['WINDLASS_EXEC', 'WINDLASS_HOOK', 'WINDLASS_UNREAD'];
 
 it.each(Object.entries(renderPages()))('%s is current', (name, text) => {
   expect(readFileSync(join(REFERENCE_DIR, name), 'utf8'), 'run `npm run reference`').toBe(text);

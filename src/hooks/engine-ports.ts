@@ -2,12 +2,12 @@
 
 import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
 import { Fault } from '../core/fault.ts';
+import { confineJob } from '../core/hook/confine-job.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
 import { getRawField, parseRawJson, type RawEntry, type RawValue, stringifyRawJson } from '../core/render/raw-json.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
-import { confineJob } from '../core/hook/confine-job.ts';
 import type { ContainerEngine } from '../ports/container-engine.ts';
 import type { HookPorts, HttpResponse } from '../ports/hooks.ts';
 import type { JobRunner } from '../ports/job-runner.ts';

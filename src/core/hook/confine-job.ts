@@ -1,9 +1,9 @@
 // Applies the sandbox of a drill or rehearsal to the stack's jobs.
 import { normalizeImageTag } from '../diff/observed-index.ts';
-import { parseJobMount } from './mount.ts';
 import { checkPath } from '../host-access/host-access.ts';
 import type { Desired } from '../state/desired.ts';
 import { locateBindSource } from '../state/relative-bind.ts';
+import { parseJobMount } from './mount.ts';
 
 type SandboxedStack = Pick<Desired, 'project' | 'projectDir' | 'overlay' | 'privatePaths' | 'sandbox'>;
 

@@ -1,8 +1,8 @@
 // Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
 
 import { Fault } from '../../core/fault.ts';
-import type { Desired, Model } from '../../core/state/desired.ts';
 import { confineJob } from '../../core/hook/confine-job.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
 import { assessService } from '../../core/swarm/health.ts';
 import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';

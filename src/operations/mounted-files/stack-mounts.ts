@@ -2,6 +2,7 @@
 
 import { dirname, join, resolve } from 'node:path';
 import { flattenActions } from '../../core/hook/action.ts';
+import { confineJob } from '../../core/hook/confine-job.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
@@ -11,7 +12,6 @@ import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { type ContainerMount, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
-import { confineJob } from '../../core/hook/confine-job.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';

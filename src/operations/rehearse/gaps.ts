@@ -2,9 +2,9 @@
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { describeAction, flattenActions, isHttpAction } from '../../core/hook/action.ts';
+import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
-import { findJobEscape } from '../../core/hook/confine-job.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Revision } from './copy-commit.ts';
 

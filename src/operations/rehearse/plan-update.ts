@@ -4,8 +4,8 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Source } from '../../ports/source.ts';
 import { OperationContext } from '../context.ts';
 import { listOutgoingStacks } from '../lifecycle/prune.ts';
-import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
 
 export interface RehearsalSubject {
   readonly stack: string;

@@ -1,5 +1,5 @@
 // Tries a stack's update on a copy of its latest archive, and records the result.
-import type { RehearsalSubject } from './plan-update.ts';
+
 import { asFault, Fault } from '../../core/fault.ts';
 import {
   DEFAULT_REHEARSAL_LIMITS,
@@ -16,6 +16,7 @@ import { withStackRun } from '../guards/with-stack-run.ts';
 import { cleanUpDrills } from '../restore/drill/clean-up.ts';
 import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
 import { withDrillLease } from '../restore/drill/drill-lease.ts';
+import type { RehearsalSubject } from './plan-update.ts';
 import { storeRehearsal } from './stored-results.ts';
 import { Trial } from './trial.ts';
 

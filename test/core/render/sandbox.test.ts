@@ -1,9 +1,9 @@
 // Tests that the copy of a drill or rehearsal keeps nothing that reaches the host or another stack.
 import { describe, expect, it } from 'vitest';
+import { confineJob } from '../../../src/core/hook/confine-job.ts';
 import { listHostAccess } from '../../../src/core/host-access/compose-access.ts';
 import { toAnonymousKey } from '../../../src/core/render/private-data.ts';
 import { sandboxProject } from '../../../src/core/render/sandbox.ts';
-import { confineJob } from '../../../src/core/hook/confine-job.ts';
 
 const bind = (source, target) => ({ type: 'bind', source, target });
 function sandbox(model, more = {}) {

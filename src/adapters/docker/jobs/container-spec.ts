@@ -5,8 +5,8 @@ import { Fault } from '../../../core/fault.ts';
 import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } from '../../../core/hook/mount.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { parseRawJson, toJs } from '../../../core/render/raw-json.ts';
-import { locateBindSource } from '../../../core/state/relative-bind.ts';
 import type { Sandbox } from '../../../core/state/desired.ts';
+import { locateBindSource } from '../../../core/state/relative-bind.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import { composeLabel } from '../api/objects.ts';
 
