@@ -10,10 +10,11 @@ const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
 // Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
 const native = { ...common, experimental: { viteModuleRunner: false, nodeLoader: false } };
 const shared = { ...native, isolate: false, setupFiles: ['scripts/vitest-shared.ts'] };
-const onEngine = { ...native, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
+const isolated = { ...native, setupFiles: ['scripts/vitest-isolated.ts'] };
+const onEngine = { ...native, setupFiles: [...isolated.setupFiles, 'scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
-// Each of these files starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
-const isolated = { ...common, deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } } };
+// Vite loads these files. Each starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
+const onVite = { ...common, deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } } };
 
 // The projects of a suite share their workers, so unit tests fill the time in which the last engine test runs.
 // There is one more worker than there are cores, because some tests wait for git, the engine or a timeout.
@@ -26,8 +27,10 @@ const integration = { maxWorkers: 5, sequence: { groupOrder: 2 } };
 const projects = {
   unit: { ...shared, ...main },
   isolated: { ...isolated, ...main },
+  vite: { ...onVite, ...main },
   e2e: { ...onEngine, ...main },
   slow: { ...isolated, ...slow },
+  'slow-vite': { ...onVite, ...slow },
   'slow-e2e': { ...onEngine, ...slow },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },

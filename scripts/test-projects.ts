@@ -3,7 +3,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 
-type Project = 'unit' | 'isolated' | 'e2e' | 'slow' | 'slow-e2e' | 'integration' | 'histories';
+type Project = 'unit' | 'isolated' | 'vite' | 'e2e' | 'slow' | 'slow-vite' | 'slow-e2e' | 'integration' | 'histories';
 
 const ROOT = resolve(import.meta.dirname, '..');
 
@@ -12,22 +12,25 @@ const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'bac
   (name) => `test/e2e/${name}.test.ts`,
 );
 
-const NEEDS_OWN_PROCESS: readonly RegExp[] = [
+const NEEDS_VITE: readonly RegExp[] = [
   // The file replaces a module, or spies on its exports.
   /\bvi\.(mock|doMock|resetModules)\(|^import \* as /m,
-  // It measures its process, or changes the user.
+  // It measures its process or changes the user, so another process must read and compile the sources.
   /\bprocess\.(memoryUsage|seteuid)\b/,
-  // It starts git hundreds of times, which takes several times as long from a process that has grown large.
-  /\/(signed-fleet|signing-fixture)\.ts'/,
 ];
+
+/** The file starts git hundreds of times, which takes several times as long from a process that has grown large. */
+const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
 
 function selectProject(file: string): Project {
   if (file.startsWith('test/integration/')) return 'integration';
   if (file.startsWith('test/histories/')) return 'histories';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
-  if (file.includes('.slow.')) return 'slow';
   const text = readFileSync(resolve(ROOT, file), 'utf8');
-  return NEEDS_OWN_PROCESS.some((pattern) => pattern.test(text)) ? 'isolated' : 'unit';
+  const needsVite = NEEDS_VITE.some((pattern) => pattern.test(text));
+  if (file.includes('.slow.')) return needsVite ? 'slow-vite' : 'slow';
+  if (needsVite) return 'vite';
+  return NEEDS_OWN_PROCESS.test(text) ? 'isolated' : 'unit';
 }
 
 export function listTestFiles(): Map<Project, string[]> {

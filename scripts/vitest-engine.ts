@@ -1,10 +1,5 @@
 // Fails every test file that needs a Docker engine when none is reachable. Such tests are never skipped.
 import { execFileSync } from 'node:child_process';
-import { flushCompileCache } from 'node:module';
-import { afterAll } from 'vitest';
-
-// Vitest kills its workers, so Node.js would never save the compiled sources for the next file.
-afterAll(() => flushCompileCache());
 
 try {
   execFileSync('docker', ['version', '--format', '{{.Server.Version}}'], {

@@ -1,17 +1,15 @@
 // Runs before each test file of a process that several files share, and makes the files independent of their order.
 // Only the sources and the libraries stay loaded: loading them takes longer than most files' tests.
 import { randomUUID } from 'node:crypto';
-import { registerHooks, setSourceMapsSupport } from 'node:module';
+import { flushCompileCache, registerHooks } from 'node:module';
 import { getCallSites } from 'node:util';
 import { afterAll, expect, vi } from 'vitest';
 import { hasPendingIo } from '../test/sim/pending-io.ts';
+import './vitest-loader.ts';
 
 const TEST_FOLDER = new URL('../test/', import.meta.url).href;
 const SOURCE_FOLDER = new URL('../src/', import.meta.url).href;
 const FILE_ID = randomUUID();
-
-// Node.js keeps positions when it strips types, so source maps would only make stack traces slower.
-setSourceMapsSupport(false);
 
 // Each file gets its own copy of the test helpers, because they hold state and register hooks when they are imported.
 const hooks = registerHooks({
@@ -57,6 +55,8 @@ afterAll(async () => {
   Object.assign(process.env, environment);
   process.chdir(directory);
   process.umask(umask);
+  // Vitest kills its workers, so Node.js would never save the compiled sources for other processes.
+  flushCompileCache();
   // A file operation that never ends would stop the simulated clocks of later files, and a loop would run in them.
   const isBusy = (): boolean => hasPendingIo() || process.getActiveResourcesInfo().includes('Immediate');
   await vi.waitFor(() => expect(isBusy(), 'the tests left a file operation or a loop running').toBe(false), {
