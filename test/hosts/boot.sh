@@ -46,6 +46,6 @@ until ip -4 address show eth0 up 2>/dev/null | grep -q inet; do sleep 0.02; done
 
 mkdir /run/sshd
 "$sshd" -D -e -f /etc/host/sshd_config &
-dockerd --config-file /etc/host/daemon.json &
+PATH=/etc/host/bin:$PATH dockerd --config-file /etc/host/daemon.json &
 # While it waits, bash also reaps the orphans of this PID namespace.
 wait

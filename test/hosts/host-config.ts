@@ -18,7 +18,8 @@ function createCertificate(name: string, cert: string, key: string, ...options: 
 /** Fills `FOLDER/config`, which the host sees as /etc/host, and `FOLDER/client`. */
 export async function writeHostConfig(folder: string, link: Link, cgroup: string): Promise<void> {
   const [config, client] = [join(folder, 'config'), join(folder, 'client')];
-  for (const path of [config, client]) mkdirSync(path, { recursive: true });
+  for (const path of [join(config, 'bin'), client]) mkdirSync(path, { recursive: true });
+  copyFileSync(join(import.meta.dirname, 'runc.sh'), join(config, 'bin/runc'));
   await Promise.all([writeSshConfig(config, client, link), writeCertificates(config, client, link)]);
   const daemon = {
     hosts: ['unix:///var/run/docker.sock', `unix://${DIRECT_SOCKET}`, `tcp://0.0.0.0:${TLS_PORT}`],
