@@ -1,6 +1,6 @@
 // A real Gitea on loopback, for test/integration: users, tokens, repositories, branch protection and the merge button.
 import { execFile } from 'node:child_process';
-import { chownSync, writeFileSync } from 'node:fs';
+import { chownSync, readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -85,12 +85,14 @@ ENABLED = false
 export class Gitea {
   readonly url: string;
   readonly stop: () => Promise<void>;
+  readonly #folder: string;
   readonly #runCommand: (args: readonly string[]) => Promise<unknown>;
   #tokens = 0;
 
   constructor(server: RunningServer, runCommand: (args: readonly string[]) => Promise<unknown>) {
     this.url = `http://127.0.0.1:${server.port}`;
     this.stop = server.stop;
+    this.#folder = server.folder;
     this.#runCommand = runCommand;
   }
 
@@ -118,6 +120,7 @@ export class Gitea {
   /** Creates an empty private repository whose default branch is `main`. */
   async createRepository(owner: GiteaUser, name: string, writers: readonly GiteaUser[] = []): Promise<GiteaRepository> {
     await this.api(owner, 'POST', '/user/repos', { name, private: true, default_branch: 'main' });
+    shortenUpdateHook(join(this.#folder, 'data/gitea-repositories', owner.name, `${name}.git`));
     const repository = new GiteaRepository(this, owner, name);
     for (const writer of writers) await repository.addCollaborator(writer, 'write');
     return repository;
@@ -138,6 +141,12 @@ export class Gitea {
     if (!response.ok) throw new GiteaError(response.status, `${method} ${path}: ${response.status} ${text}`);
     return (text === '' ? null : JSON.parse(text)) as T;
   }
+}
+
+/** This hook starts Gitea once for every pushed ref, only to refuse those of pull requests. */
+function shortenUpdateHook(repositoryFolder: string): void {
+  const hook = join(repositoryFolder, 'hooks/update.d/gitea');
+  writeFileSync(hook, readFileSync(hook, 'utf8').replace('\n', '\n[[ $1 == refs/pull/* ]] || exit 0\n'));
 }
 
 export class GiteaRepository {

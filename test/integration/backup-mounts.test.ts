@@ -206,7 +206,7 @@ describe('a stack that boots twice, after a failed deploy', () => {
   app:
     image: windlass-test/busybox:1
     command: [sh, -c, 'echo boot | tee -a /host/boots >>/anonymous/boots; touch /ready; exec sleep 1d']
-    healthcheck: { test: [CMD, test, -e, /ready], interval: 200ms }
+    healthcheck: { test: [CMD, test, -e, /ready], interval: 1m, start_period: 1m, start_interval: 200ms }
     stop_grace_period: 0s
     network_mode: none
     volumes: [${folder}:/host, ${folder}/inner:/inner, /anonymous${mounts}]

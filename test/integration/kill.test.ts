@@ -53,7 +53,7 @@ describe('a controller that is killed', () => {
       const controller = fleet.start('--interval', '1h');
       const head = fleet.git(fleet.clone, 'rev-parse', 'HEAD');
       await until(
-        async () => JSON.parse((await fleet.windlass('get', '-o', 'json')).out) as Status[],
+        async () => JSON.parse((await fleet.query('get', '-o', 'json')).out) as Status[],
         (all) =>
           STACKS.every((name) =>
             all

@@ -16,11 +16,13 @@ const CUT_POINTS = ALL_POINTS ?? (['target-ready'] as const);
 const PAUSE_HOOK = resolve(import.meta.dirname, '../hosts/pause-at-move-point.ts');
 const TEST_MS = 480_000;
 
-/** Inserts rows through the host's published port, and prints each one only after its commit was acknowledged. */
-const WRITER = `n=0
+/**
+ * Inserts ten rows a second through the host's published port, and prints each one only after its commit was
+ * acknowledged. A login costs far more than a row, so a connection lasts until its first error, or for three seconds.
+ */
+const WRITER = `insert="insert into entries values ('$0-' || gen_random_uuid()) returning id, extract(epoch from clock_timestamp())"
 while :; do
-  n=$((n + 1))
-  row=$(psql -qtAX -h 127.0.0.1 -U app -c "insert into entries values ('$0-$n') returning id, extract(epoch from clock_timestamp())" 2>/dev/null) && echo "$row"
+  printf '%s \\\\watch 0.1\\n' "$insert" | timeout 3 psql -qtAX -h 127.0.0.1 -U app 2>/dev/null
   sleep 0.1
 done`;
 

@@ -126,7 +126,7 @@ kind: Controller
 state: ${fleet.state}
 sources:
   - url: ${repository.url}
-    poll: 1s
+    poll: 2s
     passwordFile: ${tokenFile}
     status: { passwordFile: ${tokenFile} }
     forge: { kind: gitea, tokenFile: ${tokenFile} }

@@ -51,13 +51,13 @@ beforeAll(async () => {
     [`stacks/${COPIED}/compose.yaml`]: `services:
   db:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: [sh, -c, ${JSON.stringify(WRITER)}],
-      healthcheck: { test: test -e /tmp/up, interval: 200ms, retries: 300 } }
+      healthcheck: { test: test -e /tmp/up, interval: 1m, start_period: 5m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
     [`stacks/${REUSED}/compose.yaml`]: `services:
   db:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], tmpfs: [/tmp], command: [sh, -c, ${JSON.stringify(IDLE)}],
-      healthcheck: { test: test -e /tmp/up, interval: 200ms, retries: 300 } }
+      healthcheck: { test: test -e /tmp/up, interval: 1m, start_period: 5m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
     [`stacks/${JOINED}/compose.yaml`]: `services:
