@@ -1,7 +1,8 @@
 // Runs a test suite after its set-up: `npm test`, or with --slow, --integration or --histories that suite.
 // Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+// Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
+import { chmodSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
   ensureDependencies,
@@ -25,21 +26,28 @@ const hasSelection = cliArgs.some(
 );
 
 await main(async () => {
+  // A whole suite needs the engine, whose install does not have to wait for npm's.
+  const engine = cliArgs.length === 0 ? setUpEngine() : null;
   await ensureDependencies();
   const folder = scratchFolder('test');
   try {
+    process.env.WINDLASS_TEST_BUILDS ||= folder;
+    const builds = process.env.WINDLASS_TEST_BUILDS;
     // Tests start the CLI hundreds of times. Without the cache, every start recompiles all modules.
-    process.env.NODE_COMPILE_CACHE ??= path.join(folder, 'compiled');
+    process.env.NODE_COMPILE_CACHE ??= path.join(builds, 'compiled');
     const files = await selectFiles(folder);
     const [checked] = await Promise.all([
       suite === 'main' && cliArgs.length === 0 ? run('node', ['scripts/check.mjs']) : 0,
-      setUp(files),
-      bundle(folder),
+      setUp(files, engine),
+      bundle(builds),
     ]);
     const results = path.resolve(process.env.WINDLASS_TEST_REPORTS || folder, `${suite}.json`);
     rmSync(results, { force: true });
     const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
     const projects = new Set(files.map(({ projectName }) => `--project=${projectName}`));
+    // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
+    process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
+    delete process.env.NODE_EXTRA_CA_CERTS;
     const tested = await run('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
     if (checked !== 0) console.log('the checks before the tests failed, see above');
     const failed = printCount(results);
@@ -62,10 +70,12 @@ async function selectFiles(folder) {
   return files;
 }
 
-async function setUp(files) {
+async function setUp(files, engine) {
+  // Only one apt can run at a time.
+  await engine;
   const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
   await run('node', ['scripts/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
-  if (files.some(({ projectName }) => /e2e|integration|histories/.test(projectName))) await setUpEngine();
+  if (!engine && files.some(({ projectName }) => /e2e|integration|histories/.test(projectName))) await setUpEngine();
 }
 
 /** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */
@@ -82,9 +92,15 @@ async function setUpEngine() {
 /** Bundles the CLI for faster starts. If that fails, the suites start it from the sources. */
 async function bundle(folder) {
   const to = path.join(folder, 'program');
-  mkdirSync(to);
-  if ((await run('node', ['scripts/bundle.mjs', to])) === 0) process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
-  else log('the program could not be bundled: the suites start it from the sources');
+  if (!existsSync(to)) {
+    const unfinished = mkdtempSync(`${to}-`);
+    // Some tests start the program as another user.
+    chmodSync(unfinished, 0o755);
+    if ((await run('node', ['scripts/bundle.mjs', unfinished])) !== 0)
+      return log('the program could not be bundled: the suites start it from the sources');
+    renameSync(unfinished, to);
+  }
+  process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
 }
 
 /** Prints the totals. A test file that failed to load counts as one failure. */

@@ -1,6 +1,7 @@
-// Packs the working tree and installs the tarball as a user would. Each call works in its own temporary directory.
+// Packs the working tree and installs the tarball as a user would. The tests of one run share the result.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -15,6 +16,8 @@ export const userEnvironment: NodeJS.ProcessEnv = {
       ([name]) => !/^(npm_(?!config_)|npm_config_(\w+_)?prefix$|NODE_ENV$)/.test(name),
     ),
   ),
+  // scripts/test.mjs hides this variable from the programs that need no registry.
+  ...(process.env['WINDLASS_NPM_CA_CERTS'] && { NODE_EXTRA_CA_CERTS: process.env['WINDLASS_NPM_CA_CERTS'] }),
   // npm 12 refuses git URLs by default. This makes npm 11 do the same.
   npm_config_allow_git: 'none',
   PATH: (process.env['PATH'] ?? '')
@@ -52,20 +55,28 @@ export async function packPackage(scratch: string): Promise<string> {
   return join(scratch, output.trim().split('\n').at(-1)!);
 }
 
-export async function installPackage(): Promise<InstalledPackage> {
-  const prefix = mkdtempSync(join(tmpdir(), 'wlt-package-'));
-  const remove = (): void => rmSync(prefix, { recursive: true, force: true });
+async function installInto(prefix: string): Promise<void> {
+  const work = mkdtempSync(`${prefix}-`);
   try {
     // The only install scripts compile optional accelerators for ssh2, which is slow.
-    await runNpm(prefix, 'install', '--global', '--prefix', prefix, '--ignore-scripts', await packPackage(prefix));
-  } catch (error) {
-    remove();
-    throw error;
+    await runNpm(work, 'install', '--global', '--prefix', work, '--ignore-scripts', await packPackage(work));
+    // Another test file may have finished first.
+    if (!existsSync(prefix)) renameSync(work, prefix);
+  } finally {
+    rmSync(work, { recursive: true, force: true });
   }
+}
+
+export async function installPackage(): Promise<InstalledPackage> {
+  const shared = process.env['WINDLASS_TEST_BUILDS'];
+  const prefix = shared ? join(shared, 'package') : join(tmpdir(), `wlt-package-${randomUUID()}`);
+  if (!existsSync(prefix)) await installInto(prefix);
   return {
     command: join(prefix, 'bin/windlass'),
     directory: join(prefix, 'lib/node_modules/windlass'),
     env: userEnvironment,
-    remove,
+    remove() {
+      if (!shared) rmSync(prefix, { recursive: true, force: true });
+    },
   };
 }

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-/** A controller that runs from the sources serves this folder. */
+/** The sample's controller serves this folder. */
 export const BUILD_FOLDER = join(ROOT, 'dist/dashboard');
 
 /** Does nothing if the build is newer than its sources. */

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { docker, until } from '../e2e/fleet.ts';
@@ -115,11 +115,10 @@ export class SampleFleet {
     await this.#git('push', '-q', 'origin', 'main');
   }
 
-  /** Starts the controller from the sources, which serve dist/dashboard. It outlives this process until it is stopped. */
+  /** Starts the controller, which serves dist/dashboard. It outlives this process until it is stopped. */
   async startController(): Promise<void> {
     const log = openSync(this.#path('controller.log'), 'a');
-    const main = resolve(import.meta.dirname, '../../src/main.ts');
-    const args = [main, 'run', '--settle', '500ms', '--listen', `127.0.0.1:${this.#facts.port}`];
+    const args = [PROGRAM, 'run', '--settle', '500ms', '--listen', `127.0.0.1:${this.#facts.port}`];
     const child = spawn(process.execPath, args, { cwd: this.folder, detached: true, stdio: ['ignore', log, log] });
     closeSync(log);
     child.unref();
