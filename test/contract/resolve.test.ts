@@ -207,6 +207,40 @@ describe('host env files', () => {
     expect((await resolve()).hostFiles).toHaveLength(6);
   });
 
+  it('may select files through variables, and cost a run of Compose only for a stack that is asked for and changed', async () => {
+    const project = (name: string): Files => ({
+      [`${name}/compose.yaml`]: `name: \${NAME:-${name}}
+include: [$LIB/empty.yaml]
+services:
+  app: { extends: { file: "$LIB/\${FLAVOUR:-plain}.yaml", service: $BASE }, env_file: $LIB/a.env, build: $LIB, volumes: ["$LIB:/lib"] }`,
+    });
+    const base = (value: string): string => `services: { base: { image: x, environment: [FROM=${value}] } }`;
+    const dotenv = 'LIB=../lib\nBASE=base\nPASSWORD=only-on-the-host\n';
+    writeHost({ 'shop/.env': dotenv, 'wiki/.env': dotenv });
+    sim.source.push({
+      ...project('shop'),
+      ...project('wiki'),
+      'lib/empty.yaml': 'services: {}',
+      'lib/plain.yaml': base('plain'),
+      'lib/other.yaml': base('second'),
+      'lib/a.env': '',
+      'lib/Dockerfile': 'FROM scratch',
+    });
+    const resolveAfterRestart = async () => {
+      restart();
+      const { services } = (await resolve()).desired;
+      const projects = vi.mocked(sim.deps.engine.resolve).mock.calls.map(([{ project }]) => project);
+      return [services[0]?.fields['environment.FROM'], ...new Set(projects)];
+    };
+    expect(await resolveAfterRestart()).toEqual(['plain', 'shop']);
+    expect(await resolveAfterRestart()).toEqual(['plain']);
+    expect(sim.hidden).toContain('only-on-the-host');
+    writeHost({ 'wiki/.env': `${dotenv}FLAVOUR=other` });
+    expect(await resolveAfterRestart()).toEqual(['plain']);
+    writeHost({ 'shop/.env': `${dotenv}FLAVOUR=other` });
+    expect(await resolveAfterRestart()).toEqual(['second', 'shop']);
+  });
+
   it('never see a setting of the Compose process', async () => {
     writeHost({ 'shop/a.env': `A=\${GOGC:-unset}` });
     sim.source.push(app('env_file: a.env'));

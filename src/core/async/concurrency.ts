@@ -89,3 +89,14 @@ export async function forEachConcurrently<T>(
   await Promise.all(Array.from({ length: concurrency }, runWorker));
   if (failures.length > 0) throw failures[0];
 }
+
+/** Returns a function whose callers join the call that is in progress. No result is kept, so a failure is tried again. */
+export function sharePending<Result>(call: () => Promise<Result>): () => Promise<Result> {
+  let pending: Promise<Result> | null = null;
+  return () => {
+    pending ??= call().finally(() => {
+      pending = null;
+    });
+    return pending;
+  };
+}

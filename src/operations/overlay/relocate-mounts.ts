@@ -43,13 +43,12 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
   );
 }
 
-/** Whether a cached result still matches the overlay. Throws when its mounts are no longer safe to use. */
+/** Whether a cached result still matches the overlay, which must be available. Throws when its mounts are no longer safe to use. */
 export async function isPlacementCurrent(
   deps: Dependencies,
   request: ResolveRequest,
   { placement }: Desired,
 ): Promise<boolean> {
-  await requireOverlay(deps);
   return (
     !placement || placement.digest === sha256(JSON.stringify(await findOverlayMounts(deps, request, placement.sources)))
   );

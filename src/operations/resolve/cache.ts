@@ -1,6 +1,7 @@
 // The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
 
 import { createHash } from 'node:crypto';
+import { sharePending } from '../../core/async/concurrency.ts';
 import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
@@ -8,6 +9,7 @@ import type { Desired, Model } from '../../core/state/desired.ts';
 import type { ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
+import { requireOverlay } from '../overlay/setting.ts';
 import { getProjectDir } from '../stack-paths.ts';
 import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
@@ -37,6 +39,8 @@ export class ResolveCache {
   readonly #results = new Map<string, ResolveResult>();
   readonly #replaced = new Map<string, ResolveResult>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model; size: number }>();
+  // All stacks of a plan ask at once.
+  readonly #requireOverlay = sharePending(() => requireOverlay(this.#deps));
   #modelBytes = 0;
   #salt: string | null = null;
 
@@ -167,6 +171,7 @@ export class ResolveCache {
 
   async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {
     const { snapshot, secretUse } = request;
+    await this.#requireOverlay();
     if (!(await isPlacementCurrent(this.#deps, request, result.desired))) return false;
     for (const [path, fingerprint] of Object.entries(result.fingerprints))
       if ((await readHostFingerprint(this.#deps.hostFiles, path)) !== fingerprint) return false;

@@ -1,6 +1,6 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
-import { Semaphore } from '../../core/async/concurrency.ts';
+import { Semaphore, sharePending } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -171,15 +171,4 @@ export class Resolver {
     const identity = { inputDigest, composeVersion, salt: this.#cache.salt() };
     return runPipeline(resolution, identity, this.#cache.digestInput(resolution, ''));
   }
-}
-
-/** Returns a function whose callers join the call that is in progress. No result is kept, so a failure is tried again. */
-function sharePending<Result>(call: () => Promise<Result>): () => Promise<Result> {
-  let pending: Promise<Result> | null = null;
-  return () => {
-    pending ??= call().finally(() => {
-      pending = null;
-    });
-    return pending;
-  };
 }
