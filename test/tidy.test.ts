@@ -100,9 +100,10 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/files/scratch-folders.ts',
     'adapters/files/tree-reader.ts',
     'adapters/git/objects/',
-    'adapters/restic/cleanup-records.ts',
     'adapters/sqlite/',
+    'adapters/archive/signing.ts',
     'adapters/vault/embedded.ts',
+    'adapters/vault/identity.ts',
     'bootstrap/installation.ts',
   ],
   "in /proc, the system's programs and its temporary folder": [
@@ -114,6 +115,10 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/files/open-folder.ts',
     'adapters/process/identity.ts',
     'adapters/process/run.ts',
+  ],
+  'in a directory store that has just answered': [
+    'adapters/archive/store-lock.ts',
+    'adapters/restic/cleanup-records.ts',
   ],
   'while the program starts': [
     'adapters/docker/api/endpoint.ts',
@@ -278,10 +283,9 @@ describe('source layout', () => {
   });
 
   it('keeps synchronous file calls away from disks that may hang', () => {
+    const wrappers = ['DatabaseSync\\(', 'fsyncDirectory', '(read|create|replace)PrivateFile'];
     const pattern = new RegExp(
-      `\\b(${Object.keys(fs)
-        .filter((name) => name.endsWith('Sync'))
-        .join('|')})\\b`,
+      `\\b(${[...Object.keys(fs).filter((name) => name.endsWith('Sync')), ...wrappers].join('|')})\\b`,
     );
     const allowed = Object.values(SYNCHRONOUS_FILE_CALLS).flat();
     const users = FILES.filter((file) => pattern.test(TEXTS.get(file)!.replace(/^\s*(\/\/|\*|\/\*).*/gm, ''))).map(

@@ -41,7 +41,7 @@ async function setUp() {
       stateDir: join(world.dir, 'state'),
       secret: async (value) => value,
       env: {},
-      identity: { source: 'age.key', readConfigured: () => identity, readOrCreate: async () => identity },
+      identity: { source: 'age.key', readConfigured: async () => identity, readOrCreate: async () => identity },
       recipients: [],
       redactor,
       ...more,

@@ -6,7 +6,6 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
-import { readFromDisk } from '../files/disk-calls.ts';
 
 const POLL_MS = 15;
 const SQLITE_BUSY = 5;
@@ -16,7 +15,9 @@ export interface HeldLock {
 }
 
 /** Returns null if the lock is already held. Creates the file if needed. */
-export function tryLock(path: string): HeldLock | null {
+export async function tryLock(path: string): Promise<HeldLock | null> {
+  // SQLite's calls are synchronous. A network share answers this call from no cache, so a hung one is waited for here.
+  await statfs(dirname(path)).catch(() => {});
   const database = new DatabaseSync(path, { timeout: 0 });
   try {
     // Keep the journal in memory, so that archives can still be removed when the disk is full.
@@ -41,9 +42,7 @@ export async function withStoreLock<T>(path: string, timeoutMs: number, work: ()
 async function acquire(path: string, timeoutMs: number): Promise<HeldLock> {
   const endMs = performance.now() + timeoutMs;
   for (;;) {
-    // SQLite's calls are synchronous. A network share answers this call from no cache, so a hung one is noticed first.
-    await readFromDisk(path, () => statfs(dirname(path)).catch(() => {}));
-    const lock = tryLock(path);
+    const lock = await tryLock(path);
     if (lock !== null) return lock;
     if (performance.now() > endMs)
       throw new Fault(

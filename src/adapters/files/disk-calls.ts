@@ -72,6 +72,7 @@ export const isDiskTimeout = (error: unknown): error is Fault =>
 export async function readFromDisk<Result>(
   path: string,
   read: (onProgress: () => void) => Promise<Result>,
+  limitSeconds = LIMIT_SECONDS,
 ): Promise<Result> {
   if (isInStateDirectory(path)) return read(() => {});
   const { entered, leave } = await enterLanes(path);
@@ -80,11 +81,11 @@ export async function readFromDisk<Result>(
     // Counting ticks, unlike one long timer, does not blame the disk for time in which this process was busy.
     let seconds = 0;
     const timer = setInterval(() => {
-      if (++seconds < LIMIT_SECONDS) return;
+      if (++seconds < limitSeconds) return;
       clearInterval(timer);
       isHung = true;
       for (const lane of entered) lane.addHung(path);
-      reject(createTimeoutFault(path, path));
+      reject(createTimeoutFault(path, `for ${limitSeconds} s`));
     }, 1_000);
     void Promise.try(read, () => {
       seconds = 0;
@@ -158,14 +159,10 @@ async function enterLanes(path: string): Promise<{ readonly entered: readonly La
     }
   } catch (hungPath) {
     leave();
-    throw createTimeoutFault(path, String(hungPath));
+    throw createTimeoutFault(path, `for ${LIMIT_SECONDS} s${hungPath === path ? '' : ` at ${hungPath}`}`);
   }
   return { entered, leave };
 }
 
-const createTimeoutFault = (path: string, hungPath: string): Fault =>
-  new Fault(
-    'DISK_TIMEOUT',
-    `cannot read ${path}: the disk has not answered for ${LIMIT_SECONDS} s${hungPath === path ? '' : ` at ${hungPath}`}`,
-    { data: { path } },
-  );
+const createTimeoutFault = (path: string, detail: string): Fault =>
+  new Fault('DISK_TIMEOUT', `cannot read ${path}: the disk has not answered ${detail}`, { data: { path } });

@@ -1,6 +1,17 @@
 // Flushes a directory, so that a file created or renamed in it survives a power loss.
-import { closeSync, fsyncSync, openSync } from 'node:fs';
+import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 
+export async function syncFolder(folder: string): Promise<void> {
+  const handle = await open(folder, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** For synchronous code. */
 export function fsyncDirectory(directory: string): void {
   const descriptor = openSync(directory, 'r');
   try {

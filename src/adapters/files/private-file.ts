@@ -1,4 +1,5 @@
 // Reads and atomically creates small owner-only files, such as keys. Errors never include the content.
+
 import { randomBytes } from 'node:crypto';
 import {
   closeSync,
@@ -11,10 +12,13 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  type Stats,
   writeFileSync,
 } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Fault, getErrorMessage } from '../../core/fault.ts';
+import { readFromDisk } from './disk-calls.ts';
 import { getErrnoCode } from './errno.ts';
 import { fsyncDirectory } from './fsync-directory.ts';
 
@@ -34,17 +38,37 @@ export function readPrivateFile(path: string, createFault: PrivateFileFaultFacto
   }
   try {
     // Check the descriptor, so that the file cannot be replaced between the check and the read.
-    const stats = fstatSync(file);
-    if (!stats.isFile()) throw createFault('is not a regular file');
-    if (process.platform !== 'win32' && (stats.mode & 0o077) !== 0)
-      throw createFault(
-        `is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}): run \`chmod 600 ${path}\``,
-      );
-    if (stats.size > MAX_BYTES) throw createFault('is too large to be a key');
+    assertPrivate(path, fstatSync(file), createFault);
     return readFileSync(file, 'utf8');
   } finally {
     closeSync(file);
   }
+}
+
+/** Like `readPrivateFile`, for a path that may lie on any disk. Also throws DISK_TIMEOUT. */
+export const loadPrivateFile = (path: string, createFault: PrivateFileFaultFactory): Promise<string | null> =>
+  readFromDisk(path, async () => {
+    // Without O_NONBLOCK, opening a named pipe would wait for a writer.
+    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK).catch((error: unknown) => {
+      if (getErrnoCode(error) === 'ENOENT') return null;
+      throw createFault(`could not be read: ${getErrorMessage(error)}`, error);
+    });
+    if (file === null) return null;
+    try {
+      assertPrivate(path, await file.stat(), createFault);
+      return await file.readFile('utf8');
+    } finally {
+      await file.close();
+    }
+  });
+
+function assertPrivate(path: string, stats: Stats, createFault: PrivateFileFaultFactory): void {
+  if (!stats.isFile()) throw createFault('is not a regular file');
+  if (process.platform !== 'win32' && (stats.mode & 0o077) !== 0)
+    throw createFault(
+      `is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}): run \`chmod 600 ${path}\``,
+    );
+  if (stats.size > MAX_BYTES) throw createFault('is too large to be a key');
 }
 
 /** Returns false if another process created the file first. That file is kept. */

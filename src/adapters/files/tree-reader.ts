@@ -12,6 +12,12 @@ export interface TreeReader {
   assertReadable(path: Buffer): Promise<void>;
 }
 
+/** A nightly backup may have to wait for a sleeping disk, and nothing else waits for the backup. */
+const LIMIT_SECONDS = 120;
+
+const readPatiently = <Result>(path: Buffer | string, read: () => Promise<Result>): Promise<Result> =>
+  readFromDisk(path.toString(), read, LIMIT_SECONDS);
+
 const ON_STATE_DISK: TreeReader = {
   lstat: async (path) => lstatSync(path, { bigint: true }),
   list: async (path) => readdirSync(path, 'latin1'),
@@ -19,9 +25,9 @@ const ON_STATE_DISK: TreeReader = {
 };
 
 const ON_OTHER_DISK: TreeReader = {
-  lstat: (path) => readFromDisk(path.toString(), () => lstat(path, { bigint: true })),
-  list: (path) => readFromDisk(path.toString(), () => readdir(path, 'latin1')),
-  assertReadable: (path) => readFromDisk(path.toString(), () => access(path, constants.R_OK)),
+  lstat: (path) => readPatiently(path, () => lstat(path, { bigint: true })),
+  list: (path) => readPatiently(path, () => readdir(path, 'latin1')),
+  assertReadable: (path) => readPatiently(path, () => access(path, constants.R_OK)),
 };
 
 export async function openTreeReader(root: string): Promise<TreeReader> {
@@ -36,7 +42,7 @@ export async function openTreeReader(root: string): Promise<TreeReader> {
 async function isAllOnStateDisk(root: string): Promise<boolean> {
   const stateDir = getStateDirectory();
   if (stateDir === null) return false;
-  const [path, { dev }] = await readFromDisk(root, async () => [await realpath(root), await stat(root)] as const);
+  const [path, { dev }] = await readPatiently(root, async () => [await realpath(root), await stat(root)] as const);
   // A link on the way may lie on another disk, and the kernel escapes some characters of a mount point.
   if (path !== root || /[\s\\]/.test(path) || dev !== (await stat(stateDir)).dev) return false;
   const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');

@@ -18,7 +18,7 @@ import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import type { ApiClient } from '../docker/api/client.ts';
-import { fsyncDirectory } from '../files/fsync-directory.ts';
+import { syncFolder } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
 import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
 import { findEngineDataRoot } from './engine-data-root.ts';
@@ -84,8 +84,8 @@ export function openLocalDataHost(
         if (RENAME_REFUSALS.has(getErrorCode(error))) return false;
         throw error;
       }
-      fsyncDirectory(dirname(target));
-      fsyncDirectory(dirname(source));
+      await syncFolder(dirname(target));
+      await syncFolder(dirname(source));
       return true;
     },
     async copyFile(source, target) {

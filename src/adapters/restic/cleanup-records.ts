@@ -2,8 +2,8 @@
 // of removed archives. Only recorded snapshots are ever deleted, because a missing manifest does not prove that a
 // snapshot is unused. Losing a record only wastes space.
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, mkdirSync } from 'node:fs';
-import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { appendFileSync } from 'node:fs';
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nullIfMissing } from '../files/errno.ts';
 
@@ -20,8 +20,8 @@ export class CleanupRecords {
   }
 
   /** Creates the directory and returns the path of the writer lock. */
-  lockPath(): string {
-    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+  async lockPath(): Promise<string> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     return join(this.#directory, 'lock');
   }
 
@@ -62,7 +62,7 @@ export class CleanupRecords {
   }
 
   async markUnneeded(snapshot: string): Promise<void> {
-    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#directory, `unneeded-${snapshot}`), '', { mode: 0o600 });
   }
 

@@ -20,7 +20,7 @@ export async function acquireWriterLock(
   try {
     for (;;) {
       if (signal.aborted) throw resticCancelledFault(signal);
-      const lock = tryLock(records.lockPath());
+      const lock = await tryLock(await records.lockPath());
       if (lock !== null) return lock;
       if (performance.now() > endMs)
         throw new Fault(

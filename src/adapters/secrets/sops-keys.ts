@@ -11,7 +11,7 @@ const MAX_KEY_FILE_BYTES = 1024 * 1024;
 export interface SopsKeysInput {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The vault's key; null when it has none yet. */
-  identity(): string | null;
+  identity(): string | null | Promise<string | null>;
   readonly redactor: { add(value: string): void };
 }
 
@@ -38,7 +38,7 @@ export async function loadSopsKeys({ env, identity, redactor }: SopsKeysInput): 
   const defaultFile = findDefaultSopsKeyFile(env, process.platform === 'darwin');
   if (defaultFile) sources.set(defaultFile, await readKeyFile(defaultFile, true));
   try {
-    sources.set("the vault's key", identity() ?? '');
+    sources.set("the vault's key", (await identity()) ?? '');
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
     problems.push(error.message);

@@ -65,7 +65,7 @@ export function createAgeEnvelope(vaultIdentity: AgeIdentitySource): Envelope {
     recipient: async () => deriveAgeRecipient(await vaultIdentity.readOrCreate()),
     seal: encryptWithAge,
     async open(ciphertext, identity) {
-      const key = identity === undefined ? vaultIdentity.read() : vaultIdentity.parse(identity);
+      const key = identity === undefined ? await vaultIdentity.read() : vaultIdentity.parse(identity);
       if (key === null)
         throw new Fault(
           'VAULT_KEY_WRONG',

@@ -183,7 +183,7 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
       // A new vault will adopt whichever key is configured, so check that this key is valid.
       if ((getQueriesIfExists()?.recipient.get() ?? null) !== null) await unlock();
       else {
-        const identity = input.identity.readConfigured();
+        const identity = await input.identity.readConfigured();
         if (identity !== null) await deriveRecipient(identity, input.identity.source);
       }
     },
@@ -219,7 +219,7 @@ async function loadCipher({ identity: keySource, redactor }: EmbeddedVaultInput,
     return recipient === undefined ? null : String(recipient);
   };
   const storedRecipient = readRecipient();
-  if (storedRecipient !== null && keySource.read() === null)
+  if (storedRecipient !== null && (await keySource.read()) === null)
     throw new Fault(
       'VAULT_KEY_WRONG',
       `the vault is encrypted to ${storedRecipient}, but its key ${path} is missing; restore the key`,

@@ -1,7 +1,7 @@
 // Loads the controller's age key from a file or the environment. Only `readOrCreate` generates one.
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { createPrivateFile, type PrivateFileFaultFactory, readPrivateFile } from '../files/private-file.ts';
+import { createPrivateFile, loadPrivateFile, type PrivateFileFaultFactory } from '../files/private-file.ts';
 
 export interface AgeIdentityOptions {
   /** The state directory, in which `age.key` is created when it is first needed. */
@@ -17,9 +17,9 @@ export interface AgeIdentitySource {
   /** The path or variable that the key comes from, for messages. */
   readonly source: string;
   /** Returns null if there is no key yet. Throws FILES_FAILED if the file is insecure or unreadable. */
-  read(): string | null;
+  read(): Promise<string | null>;
   /** Works like `read`, but also throws FILES_FAILED if an explicitly configured file is missing. */
-  readConfigured(): string | null;
+  readConfigured(): Promise<string | null>;
   readOrCreate(): Promise<string>;
   /** Parses a key that the operator supplied. Errors never quote it. */
   parse(text: string): string;
@@ -32,12 +32,12 @@ export function openAgeIdentity({ directory, file, key, redactor }: AgeIdentityO
     redactor.add(identity);
     return identity;
   };
-  const read = (): string | null => {
-    const identity = key === undefined ? readKeyFile(path) : parseIdentity(key, from);
+  const read = async (): Promise<string | null> => {
+    const identity = key === undefined ? await readKeyFile(path) : parseIdentity(key, from);
     return identity === null ? null : registerSecret(identity);
   };
-  const readOrNone = (): string | null => {
-    const existing = read();
+  const readOrNone = async (): Promise<string | null> => {
+    const existing = await read();
     if (existing === null && file !== undefined)
       throw new Fault(
         'FILES_FAILED',
@@ -53,12 +53,12 @@ export function openAgeIdentity({ directory, file, key, redactor }: AgeIdentityO
     read,
     readConfigured: readOrNone,
     async readOrCreate() {
-      const existing = readOrNone();
+      const existing = await readOrNone();
       if (existing !== null) return existing;
       const age = await import('age-encryption');
       const generated = registerSecret(await age.generateX25519Identity());
       if (createKeyFile(path, generated, await age.identityToRecipient(generated))) return generated;
-      const concurrent = read();
+      const concurrent = await read();
       if (concurrent === null)
         throw new Fault('FILES_FAILED', `the vault's key ${path} disappeared after it was created`, { data: { path } });
       return concurrent;
@@ -68,8 +68,8 @@ export function openAgeIdentity({ directory, file, key, redactor }: AgeIdentityO
 }
 
 /** Returns null if the file does not exist. Throws FILES_FAILED if it is insecure or unreadable. */
-function readKeyFile(path: string): string | null {
-  const text = readPrivateFile(path, keyFaultFactory(path));
+async function readKeyFile(path: string): Promise<string | null> {
+  const text = await loadPrivateFile(path, keyFaultFactory(path));
   return text === null ? null : parseIdentity(text, path);
 }
 

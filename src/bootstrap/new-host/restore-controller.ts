@@ -94,7 +94,7 @@ export async function restoreController(flags: Flags, input: BootstrapInput, cal
   };
   if (!existsSync(getUnfinishedDir(stateDir)) && isRestored()) return takeOver(flags, opened, [], call);
 
-  const claim = claimStateDir(stateDir, [settingsPath, resolve(input.path)]);
+  const claim = await claimStateDir(stateDir, [settingsPath, resolve(input.path)]);
   let isUsable = !claim.isResumed;
   try {
     const warnings: string[] = [];

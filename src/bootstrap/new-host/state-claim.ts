@@ -27,7 +27,7 @@ export const createNotEmptyError = (stateDir: string, names: readonly string[]):
   );
 
 /** `ownFiles` may be in the directory. Throws UsageError if anything else is, and LOCK_HELD. */
-export function claimStateDir(stateDir: string, ownFiles: readonly string[]): StateClaim {
+export async function claimStateDir(stateDir: string, ownFiles: readonly string[]): Promise<StateClaim> {
   const folder = getUnfinishedDir(stateDir);
   const isResumed = existsSync(folder);
   const foreign = (existsSync(stateDir) && !isResumed ? readdirSync(stateDir) : []).filter(
@@ -40,7 +40,7 @@ export function claimStateDir(stateDir: string, ownFiles: readonly string[]): St
   } catch (cause) {
     throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
   }
-  const lock = tryLock(join(folder, 'lock'));
+  const lock = await tryLock(join(folder, 'lock'));
   if (lock === null) throw new Fault('LOCK_HELD', `another bootstrap is running on ${stateDir}`);
   const scratchDir = join(folder, 'scratch');
   rmSync(scratchDir, { recursive: true, force: true });

@@ -1,4 +1,5 @@
 // The file I/O of a directory store: durable writes, bounded reads and digest checks.
+
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, rename, stat, statfs } from 'node:fs/promises';
@@ -6,6 +7,7 @@ import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
+import { syncFolder } from '../../files/fsync-directory.ts';
 import { isNetworkFileSystemType } from '../../files/network-file-system.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
@@ -88,15 +90,6 @@ export async function createFolderDurably(folder: string): Promise<void> {
   for (let created = folder; ; created = dirname(created)) {
     await syncFolder(dirname(created));
     if (created === first || created === dirname(created)) return;
-  }
-}
-
-export async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, constants.O_RDONLY | constants.O_DIRECTORY);
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 

@@ -1,6 +1,7 @@
 // Stores archives in a local directory, with blobs and manifests named by their SHA-256. Each file is written to a
 // temporary path, synced and renamed, and a manifest is written after everything it references. A crash or a full disk
 // therefore never leaves a partial archive.
+
 import { open, readdir, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
@@ -22,6 +23,7 @@ import type {
   StoredManifest,
 } from '../../../ports/archive-store.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
+import { syncFolder } from '../../files/fsync-directory.ts';
 import { asArchiveFault, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
 import { withStoreLock } from '../store-lock.ts';
 import {
@@ -44,7 +46,6 @@ import {
   readBlobFile,
   readBoundedFile,
   renameDurably,
-  syncFolder,
   writeBlobFile,
 } from './dir-files.ts';
 import { removeIfExists, WriterFolder } from './writer-folder.ts';

@@ -70,7 +70,7 @@ export class WriterFolder {
     for (const name of await listFolder(this.#incoming)) {
       if (!FOLDER_NAME.test(name)) continue;
       const folder = join(this.#incoming, name);
-      const lock = tryLock(join(folder, LOCK_FILE));
+      const lock = await tryLock(join(folder, LOCK_FILE));
       if (lock === null) continue;
       lock.release();
       await rm(folder, { recursive: true, force: true });
@@ -96,7 +96,7 @@ export class WriterFolder {
     await this.removeAbandoned();
     const folder = join(this.#incoming, `w-${randomBytes(12).toString('hex')}`);
     await mkdir(folder, { mode: 0o700 });
-    const lock = tryLock(join(folder, LOCK_FILE));
+    const lock = await tryLock(join(folder, LOCK_FILE));
     if (lock === null) throw new Error(`the new writer folder ${folder} is already locked`);
     return { folder, lock };
   }

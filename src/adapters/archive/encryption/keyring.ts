@@ -153,7 +153,7 @@ export class Keyring {
         throw this.#createFault(`the store has encrypted archives, but its key files in ${KEY_FOLDER} are missing`);
     }
     const { source } = this.#options.identity;
-    const controllerKey = this.#options.identity.readConfigured();
+    const controllerKey = await this.#options.identity.readConfigured();
     if (controllerKey === null) throw this.#createFault(`the store is encrypted, but there is no age key at ${source}`);
     const files: OpenedKeyFile[] = [];
     for (const { key } of listed) {

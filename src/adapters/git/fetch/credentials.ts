@@ -1,6 +1,7 @@
 // Reads the credentials of a private source from files, which can be rotated while the controller runs.
-import { open } from 'node:fs/promises';
+
 import { Fault } from '../../../core/fault.ts';
+import { readSmallFile } from '../../files/small-file.ts';
 import { findKeyFileProblem } from '../../process/ssh-key.ts';
 import type { Credentials } from '../git-command.ts';
 
@@ -28,17 +29,7 @@ export function createCredentialReader(access: SourceAccess, env: NodeJS.Process
 
 async function readPasswordFile(path: string): Promise<string> {
   const createFault = (reason: string): Fault => new Fault('GIT_AUTH', `the source's password file ${path} ${reason}`);
-  const file = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
-    throw createFault(`cannot be read: ${error.code}`);
-  });
-  try {
-    const stats = await file.stat();
-    if (!stats.isFile()) throw createFault('is not a regular file');
-    if (stats.size > MAX_BYTES) throw createFault('is too large for a password');
-    const text = (await file.readFile('utf8')).replace(/\r?\n$/, '');
-    if (text === '' || /[\r\n\0]/.test(text)) throw createFault('must contain exactly one non-empty line');
-    return text;
-  } finally {
-    await file.close();
-  }
+  const text = (await readSmallFile(path, MAX_BYTES, createFault)).replace(/\r?\n$/, '');
+  if (text === '' || /[\r\n\0]/.test(text)) throw createFault('must contain exactly one non-empty line');
+  return text;
 }

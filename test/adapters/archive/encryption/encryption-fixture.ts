@@ -20,7 +20,7 @@ export const encryptObjects = (objects: RemoteObjects, key: AgeKey | null, recip
   new EncryptedObjects(objects, {
     identity: {
       source: 'age.key',
-      readConfigured: () => key?.identity ?? null,
+      readConfigured: async () => key?.identity ?? null,
       readOrCreate: async () => key?.identity ?? Promise.reject(new Error('no key may be created')),
     },
     recipients: recipients.map(({ recipient }) => recipient),

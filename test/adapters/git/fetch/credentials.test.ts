@@ -96,7 +96,7 @@ describe('the password file', () => {
     ['is missing', undefined, /ENOENT/],
     ['is empty', '', /one non-empty line/],
     ['has two lines', `${token}\nmore\n`, /one non-empty line/],
-    ['is large', token.repeat(2_000), /too large/],
+    ['is large', token.repeat(2_000), /larger than/],
   ])('is rejected without showing its content if it %s', async (_what, content, pattern) => {
     const path = join(ctx.folder, 'token');
     if (content !== undefined) writeFileSync(path, content);
