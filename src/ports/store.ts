@@ -65,7 +65,7 @@ export interface Store {
     readonly outcome?: RunRecord['outcome'];
   }): readonly RunRecord[];
 
-  /** The entry is on disk (fsync) when the call returns. */
+  /** The start of a step is on disk (fsync) when the call returns. */
   journal(entry: JournalEntry): void;
   readJournal(run: string): readonly JournalEntry[];
 

@@ -5,7 +5,7 @@ import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
 import type { JournalEntry, Lease, StateStore } from '../../ports/store.ts';
-import { openDatabase, type Row } from './database.ts';
+import { type Durability, openDatabase, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
 
@@ -127,11 +127,11 @@ export function openStore(input: StoreInput): StateStore {
 
   // Every mutation checks the leases first, and a deploy of a large fleet holds thousands of them.
   let cachedLeases: { readonly changes: number; readonly leases: Map<string, Lease> } | null = null;
-  const writeLease = <T>(name: string, write: () => T): T => {
+  const writeLease = <T>(name: string, write: () => T, durability: Durability = 'disk'): T => {
     const cached = cachedLeases;
     // If the write fails, all leases are read again.
     cachedLeases = null;
-    const [result, row] = database.write('disk', () => [write(), selectLease.get(name)] as const);
+    const [result, row] = database.write(durability, () => [write(), selectLease.get(name)] as const);
     if (row === undefined) cached?.leases.delete(name);
     else cached?.leases.set(name, toLease(row));
     cachedLeases = cached;
@@ -224,7 +224,8 @@ export function openStore(input: StoreInput): StateStore {
     },
 
     journal(entry) {
-      database.write('disk', () => {
+      // Losing the end of a step is no worse than a crash just before it.
+      database.write(entry.event === 'start' ? 'disk' : 'soon', () => {
         trimIfDue();
         const { run, phase, target, step, event, outcome, atMs } = entry;
         insertJournal.run(run, phase, target, step, event, outcome, atMs);
@@ -244,7 +245,9 @@ export function openStore(input: StoreInput): StateStore {
       });
     },
     // The owner can renew an expired lease that no other process acquired, because exclusion was never broken.
-    renew: (name, owner, ttlMs, nowMs) => writeLease(name, () => extendLease.run(nowMs + ttlMs, name, owner) === 1),
+    // No fsync is needed, because a power loss ends the owner too.
+    renew: (name, owner, ttlMs, nowMs) =>
+      writeLease(name, () => extendLease.run(nowMs + ttlMs, name, owner) === 1, 'soon'),
     release: (name, owner) => void writeLease(name, () => deleteOwnedLease.run(name, owner)),
     leases: () => selectLeases.all().map(toLease),
     leasesByName() {
