@@ -56,6 +56,8 @@ export class NodeController {
       ...fleetScope,
       ctx,
       deps: ctx.deps,
+      // Adding a listener to a signal searches all that it has, so the nodes must not share one.
+      stop: AbortSignal.any([fleetScope.stop]),
       abort: AbortSignal.any([fleetScope.abort, this.#abandon.signal]),
       node,
       isOnlyNode: ctx.nodeNames.length === 1,

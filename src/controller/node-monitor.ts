@@ -112,7 +112,9 @@ export class NodeMonitor {
     const pause = (): Promise<void> => deps.clock.sleep(BURST_CHECK_MS, stop).catch(() => {});
     // Replacing a single container already causes several events.
     if (queue.countBusy(node) > 0) await pause();
-    while (queue.countBusy(node) >= MIN_BURST_STACKS && deps.clock.nowMs() < deadlineMs && !stop.aborted) await pause();
+    const isBurst = (): boolean => queue.countBusy(node) >= MIN_BURST_STACKS && deps.clock.nowMs() < deadlineMs;
+    // Without a free worker, no repair that the resync finds could start.
+    while ((isBurst() || !queue.hasCapacity(node)) && !stop.aborted) await pause();
     this.#isResyncDeferred = false;
     await resync(trigger);
   }

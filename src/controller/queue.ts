@@ -173,7 +173,8 @@ export class Queue {
     this.#backlogs.clear();
   }
 
-  #hasCapacity(group: string): boolean {
+  /** Whether another key of the group could start now. */
+  hasCapacity(group: string): boolean {
     const { concurrency, underLoad } = this.#options;
     const inFlight = this.#inFlight.get(group) ?? 0;
     if (underLoad && this.#processing.size >= underLoad.total && inFlight >= underLoad.perGroup) return false;
@@ -184,7 +185,7 @@ export class Queue {
     const backlog = this.#backlogs.get(group);
     if (!backlog) return;
     for (const key of backlog) {
-      if (this.#closed || !this.#hasCapacity(group)) return;
+      if (this.#closed || !this.hasCapacity(group)) return;
       const queued = this.#dirty.get(key);
       if (!queued || this.#processing.has(key)) continue;
       this.#inFlight.set(group, (this.#inFlight.get(group) ?? 0) + 1);

@@ -78,6 +78,21 @@ it('resyncs after a network event although many stacks stay busy', async () => {
   expect(countResyncs()).toBe(1);
 });
 
+it('puts the resync for an event off until the node has a free worker', async () => {
+  fleet.push(declare('first', ''));
+  await fleet.start();
+  await fleet.until({ first: READY });
+  await fleet.wait(5_000);
+  const hasCapacity = vi.spyOn(Queue.prototype, 'hasCapacity').mockReturnValue(false);
+  const resyncs = vi.spyOn(Resync.prototype, 'run');
+  fleet.worlds.local.connect(fleet.worlds.local.addExternalContainer('guest'), 'first_default');
+  await fleet.wait(70_000);
+  expect(resyncs).not.toHaveBeenCalled();
+  hasCapacity.mockRestore();
+  await fleet.wait(2_000);
+  expect(resyncs).toHaveBeenCalledOnce();
+});
+
 it('does not wait for an unreachable vault once for each slice of a resync', async () => {
   const { sim } = fleet;
   const names = ['a', 'b', 'c', 'd'];
