@@ -1,5 +1,7 @@
 // Shows the progress of a deploy: what each stack is doing, every step with --verbose, or NDJSON.
+
 import { oneLine } from '../core/escape-text.ts';
+import { isRedundantProgress } from '../core/status/compose-progress.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Flag, Flags } from './command.ts';
 import type { Io } from './io.ts';
@@ -12,8 +14,6 @@ export const VERBOSE_FLAG: Flag = {
 };
 
 const SILENCE_MS = 30_000;
-/** Compose reports each resource up to four times. Only the start of a container adds to what Windlass has announced. */
-const COMPOSE_EVENT = /^(?:Container (?!\S+ Started$)|Network |Volume )/;
 
 /** Text progress marks a failed step but omits its error, which the command prints once, with its code and help. */
 export async function createProgressObserver(io: Io, flags: Flags): Promise<Observer> {
@@ -45,7 +45,7 @@ function createActivityObserver(io: Io): Observer {
     onNote(_phase, stack, step, _slot, line) {
       const state = running.get(stack);
       // The replicas of a service announce the same change.
-      if (!state || line === state.lastLine || (step === 'converge' && COMPOSE_EVENT.test(line))) return;
+      if (!state || line === state.lastLine || isRedundantProgress(step, line)) return;
       state.lastLine = line;
       print(`${stack}: ${oneLine(line)}`);
     },

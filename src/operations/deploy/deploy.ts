@@ -225,7 +225,8 @@ function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
 /** A rollback cannot undo what a migration did to the data. */
 function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
   if (!attempt?.backup || listOwedPhases(attempt).length === 0) return fault;
-  const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup.slice(0, 12)} --reason "undo the failed update"`;
+  // A clone without the status document cannot complete an abbreviated ID.
+  const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup} --reason "undo the failed update"`;
   const message = `${fault.message.trimEnd()}; to get the data from before the update back, run \`${command}\``;
   return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }

@@ -165,7 +165,9 @@ export class Trial {
     const { log = [], healthCheck } = fault?.data ?? {};
     const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : []].flat();
     // The name of the copy means nothing to the reader, who has to fix the stack.
-    const message = redact(verdict.message.replaceAll(` of ${this.#copy} `, ' '));
+    const named = verdict.message.replaceAll(` of ${this.#copy} `, ' ');
+    // The summary of a failure names its step.
+    const message = redact(verdict.outcome === 'failed' ? named.replace(`${this.#step} failed: `, '') : named);
     const result: Rehearsal = {
       stack,
       revision,

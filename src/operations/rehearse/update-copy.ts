@@ -6,6 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import { flattenOutline } from '../../core/hook/outline.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import { isRedundantProgress } from '../../core/status/compose-progress.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import { putGeneration } from '../../state/data-generations.ts';
@@ -100,7 +101,10 @@ export async function updateCopy(
       onStepStart(_phase, _target, started) {
         step = STEP_NAMES[started] ?? started;
       },
-      onNote: (_phase, _target, _step, _slot, line) => note?.(line),
+      onNote(_phase, _target, current, _slot, line) {
+        // Within a deploy, a plain "recreating web" would be read as news of the live stack.
+        if (!isRedundantProgress(current, line)) note?.(`on the copy: ${line}`);
+      },
     },
   });
   const durationMs = clock.nowMs() - startedAtMs;

@@ -452,7 +452,7 @@ const Rehearsals = Type.Object(
     }),
     memory: Type.Optional(
       Type.String({
-        pattern: '^(?:[1-9][0-9]{1,6}(?:m|MiB)|[1-9][0-9]{0,3}(?:g|GiB))$',
+        pattern: '^(?:[1-9][0-9]{1,6}[mM]|[1-9][0-9]{0,3}[gG])(?:[bB]|iB?)?$',
         description: 'the memory limit of each container of a rehearsal, such as "512m" or "4g"',
         default: '2g',
       }),

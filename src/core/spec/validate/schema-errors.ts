@@ -202,7 +202,8 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       if (isAction && typeof error.data === 'string') {
         const text = error.data.trim();
         const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
-        const suggestion = isQuoted ? text : `job: ${text}`;
+        const isSwitch = ['rehearse', 'backup', 'halt', 'wait-healthy'].includes(text);
+        const suggestion = isQuoted ? text : isSwitch ? `${text}: true` : `job: ${text}`;
         return createError(
           `an action cannot be a plain string: ${formatShortValue(error.data)}`,
           `expected a map such as \`${suggestion}\``,

@@ -80,6 +80,7 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
     check: (_ctx, { payload }) => run.deps.store.attempt(payload.stack)?.backup !== undefined,
     async execute(ctx, { payload }) {
       if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
+      ctx.note('backing up before the update');
       await run.ctx.createArchive(payload.stack, ctx.signal);
     },
   };
