@@ -10,6 +10,7 @@ import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { readHealthRecord } from '../operations/reconcile/health-record.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
+import { listLiveRuns } from '../state/live-runs.ts';
 import type { ControllerScope } from './scope.ts';
 
 export interface PassProblem {
@@ -84,9 +85,8 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
   if (healthy?.status === 'False' && reason !== 'DriftDetected' && readHealthRecord(deps, stack).outage)
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
-  const [run] = deps.store.runs({ stack, outcome: 'failed', limit: 1 });
-  // A rehearsal that has stopped a deploy shows in the conditions.
-  if (run && run.startedAtMs >= startedAtMs && run.operation !== 'rehearsal')
+  const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
+  if (run && run.startedAtMs >= startedAtMs)
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;
 }

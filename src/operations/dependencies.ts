@@ -95,6 +95,8 @@ export interface Dependencies extends NodePorts {
   readonly heartbeat?: HeartbeatMonitor;
   /** What the controller's own backup reads and writes. Absent if the host is simulated. */
   readonly installation?: Installation;
+  /** Set for the work on the copies of a drill or rehearsal, which publishes no events and marks its runs. */
+  readonly isCopy?: true;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

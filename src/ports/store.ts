@@ -59,6 +59,7 @@ export interface Store {
     readonly limit?: number;
   }): readonly StackEvent[];
   putRun(run: RunRecord): void;
+  /** Without `stack` and `outcome`, it omits the runs of temporary copies. */
   runs(filter: {
     readonly stack?: string;
     readonly limit?: number;

@@ -10,6 +10,7 @@ export interface EventDependencies {
   readonly store: Store;
   readonly clock: Clock;
   readonly redact: (text: string) => string;
+  readonly isCopy?: true;
 }
 
 export type EventDelivery =
@@ -17,8 +18,10 @@ export type EventDelivery =
   /** The table dropped `missed` events, of any stack, before the subscriber read them. */
   | { readonly kind: 'gap'; readonly missed: number };
 
-export function publishEvent({ store, clock, redact }: EventDependencies, event: NewEvent): StackEvent {
-  return store.appendEvent({ ...event, atMs: clock.nowMs(), message: redact(event.message) });
+/** What happens to a temporary copy is not stored: its drill or rehearsal reports the result for the live stack. */
+export function publishEvent({ store, clock, redact, isCopy }: EventDependencies, event: NewEvent): StackEvent {
+  const dated = { ...event, atMs: clock.nowMs(), message: redact(event.message) };
+  return isCopy ? { ...dated, seq: 0 } : store.appendEvent(dated);
 }
 
 /** Returns the cursor from which a subscriber receives only new events. */

@@ -74,7 +74,7 @@ export function openStore(input: StoreInput): StateStore {
      ON CONFLICT (id) DO UPDATE SET stack = excluded.stack, outcome = excluded.outcome, body = excluded.body`,
   );
   const selectRuns = {
-    all: database.prepare('SELECT body FROM runs ORDER BY seq DESC LIMIT ?'),
+    all: database.prepare("SELECT body FROM runs WHERE body ->> 'isCopy' IS NULL ORDER BY seq DESC LIMIT ?"),
     stack: database.prepare('SELECT body FROM runs WHERE stack = ? ORDER BY seq DESC LIMIT ?'),
     outcome: database.prepare('SELECT body FROM runs WHERE outcome = ? ORDER BY seq DESC LIMIT ?'),
     both: database.prepare('SELECT body FROM runs WHERE stack = ? AND outcome = ? ORDER BY seq DESC LIMIT ?'),

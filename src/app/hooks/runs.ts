@@ -8,7 +8,7 @@ import { type ActionOutline, flattenOutline } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { toHookRunId } from '../../core/hook/run-id.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
-import type { HookRecord } from '../../core/status/event.ts';
+import { type HookRecord, runsHooksOnCopy } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readHookLogs, toHookRecord } from '../../operations/hooks/run-history.ts';
 import { isLocked } from '../../state/leases.ts';
@@ -46,7 +46,7 @@ export interface HookActionProgress {
   /** For a running action, the time so far. */
   readonly durationMs: number;
   readonly log: string;
-  /** True if `log` has only the last lines, because the phase has run again since. */
+  /** True if `log` has only the last lines, because the phase has run again since, or ran on a copy. */
   readonly isTailOnly: boolean;
 }
 
@@ -114,7 +114,7 @@ export async function getHookRun(
   const phase = record.phase as HookPhase;
   const outline = record.outline ?? outlineOldRecord(record);
   const chart = journal?.chart ?? compileHookChart({ stack, phase, actions: outline, actors: ACTION_KINDS });
-  const isLatest = runs.find((other) => other.record.phase === phase) === found;
+  const isLatest = runs.find((other) => other.record.phase === phase && !runsHooksOnCopy(other.summary)) === found;
   const logs = isLatest ? readHookLogs(ctx, stack, phase) : [];
   const actions = flattenOutline(outline).map(({ id, name }, index): HookActionProgress => {
     const identity = { id, state: toStateName(id), name };
@@ -122,7 +122,7 @@ export async function getHookRun(
     const ended = record.outline ? record.actions.find((action) => action.id === id) : record.actions[index];
     if (ended) {
       const { result, branch = null, message, tries, durationMs, tail } = ended;
-      // A drill stores its logs under another stack, and a backup records its hooks only when it ends.
+      // A backup records its hooks only when it ends.
       const isOwnLog = log !== undefined && tail.every((line) => log.includes(line));
       const output = { log: isOwnLog ? log : tail.join('\n'), isTailOnly: !isOwnLog && tail.length > 0 };
       return { ...identity, result, branch, message, tries, durationMs, ...output };

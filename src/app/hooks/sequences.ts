@@ -1,12 +1,15 @@
 // Describes a stack's hooks at the newest commit, without using the engine or the vault.
+
 import { ACTION_KINDS, type HookAction } from '../../core/hook/action.ts';
 import { compileHookChart } from '../../core/hook/compile.ts';
+import type { Safeguards } from '../../core/hook/safeguards.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import { type HookPhase, PHASES } from '../../core/spec/kinds/hooks.ts';
 import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findStackSafeguards } from '../../operations/hooks/stack-safeguards.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import type { StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
@@ -14,6 +17,8 @@ import { fetchFleet } from '../source.ts';
 export interface PhaseActions {
   readonly phase: HookPhase;
   readonly actions: readonly HookAction[];
+  /** The rehearsal and backup that a deploy runs before `pre_update`. They are not states of the phase's machine. */
+  readonly safeguards?: Safeguards;
 }
 
 /** Returns a deep copy in which every secret placeholder is replaced by its reference. */
@@ -28,7 +33,7 @@ export interface PhaseInput extends StackInput {
   readonly phase: HookPhase;
 }
 
-/** Returns the phases that have actions, with secrets shown as references. Throws InvalidStack or NOT_FOUND. */
+/** Returns the phases that have actions or safeguards, with secrets shown as references. Throws InvalidStack or NOT_FOUND. */
 export async function listHookSequences(
   ctx: OperationContext,
   input: StackInput & { readonly phase?: HookPhase | undefined },
@@ -43,10 +48,11 @@ export async function listHookSequences(
   const sequences = (input.phase === undefined ? PHASES : [input.phase]).map((phase) => {
     const { actions, diagnostics } = renderHooks(stack, fleet.stacks, phase);
     errors.push(...diagnostics);
-    return { phase, actions };
+    const safeguards = phase === 'pre_update' ? findStackSafeguards(ctx.deps.state, stack) : undefined;
+    return { phase, actions, ...(safeguards && { safeguards }) };
   });
   if (errors.length > 0) throw new InvalidStack(errors);
-  return showSecretRefs(sequences.filter(({ actions }) => actions.length > 0));
+  return showSecretRefs(sequences.filter(({ actions, safeguards }) => actions.length > 0 || safeguards));
 }
 
 /** Returns the state machine that runs a phase, or null if the phase has no actions. */
@@ -55,5 +61,6 @@ export async function getHookChart(
   input: PhaseInput,
 ): Promise<ReturnType<typeof compileHookChart> | null> {
   const [sequence] = await listHookSequences(ctx, input);
-  return sequence ? compileHookChart({ stack: input.stack, ...sequence, actors: ACTION_KINDS }) : null;
+  if (!sequence || sequence.actions.length === 0) return null;
+  return compileHookChart({ stack: input.stack, phase: input.phase, actions: sequence.actions, actors: ACTION_KINDS });
 }

@@ -85,7 +85,9 @@ export async function connectServices(
       async suspend({ stack, reason, untilMs }) {
         const body = { reason, ...(untilMs > 0 ? { until: new Date(untilMs).toISOString() } : {}) };
         const result = await client.call<Suspension>({ method: 'POST', path: below(stack, 'suspend'), body }, stop);
-        const [last] = await getList<RunRecord>(below(stack, 'history'), 1);
+        // A deploy's rehearsal is listed before the deploy.
+        const runs = await getList<RunRecord>(below(stack, 'history'), 2);
+        const last = runs.find(({ operation }) => operation !== 'rehearsal');
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),

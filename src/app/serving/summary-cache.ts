@@ -4,7 +4,7 @@ import { redactJson } from '../../core/redact-json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getLatestEventSeq } from '../../state/event-bus.ts';
 import { leaseName } from '../../state/stack-lease.ts';
-import { listStackIds, summarizeStacks } from '../stacks/status.ts';
+import { listShownStackIds, summarizeStacks } from '../stacks/status.ts';
 
 /** Some changes leave no trace to watch, for example when a backup becomes overdue. */
 const MAX_AGE_MS = 10_000;
@@ -47,7 +47,7 @@ export class SummaryCache {
     if (counter !== this.#changeCounter) for (const entry of this.#entries.values()) entry.expiresAtMs = 0;
     this.#changeCounter = counter;
     await this.refresh();
-    return `[${listStackIds(this.#ctx, node)
+    return `[${listShownStackIds(this.#ctx, node)
       .flatMap((name) => this.#entries.get(name)?.json ?? [])
       .join(',')}]`;
   }
@@ -70,7 +70,7 @@ export class SummaryCache {
 
   async #update(): Promise<void> {
     const { store, state, clock, redact } = this.#ctx.deps;
-    const names = listStackIds(this.#ctx);
+    const names = listShownStackIds(this.#ctx);
     const listed = new Set(names);
     const hasEvent = this.#readEvents();
     const conditions = store.allConditions();

@@ -5,6 +5,7 @@ import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -12,8 +13,10 @@ import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
+import { listRehearsals } from '../../operations/rehearse/stored-results.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { findInInventory } from '../../state/inventory.ts';
+import { listOutermostRuns } from '../../state/live-runs.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 import {
@@ -35,7 +38,10 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly drill?: DrillStatus | null;
   /** The tracked files that the stack's services have changed. */
   readonly serviceFiles?: readonly ServiceFile[];
+  /** It is never a rehearsal, nor the backup that a hook took within another run. */
   readonly lastRun: RunRecord | null;
+  /** Absent if no update was rehearsed. Its commit need not be deployed, or even merged. */
+  readonly lastRehearsal?: Rehearsal;
   /** What a failing health check printed when the controller saw the outage begin, redacted. */
   readonly healthCheck?: string;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
@@ -73,13 +79,14 @@ async function listServiceFiles(ctx: OperationContext, name: string): Promise<re
 export async function getStack(ctx: OperationContext, { stack: name }: StackInput): Promise<StackStatus> {
   const { store } = ctx.deps;
   const [summary] = listStackIds(ctx).includes(name) ? summarizeStacks(ctx, [name]) : [];
-  const lastRun = store.runs({ stack: name, limit: 1 })[0] ?? null;
+  const lastRun = listOutermostRuns(store, name)[0] ?? null;
   const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
   if (!summary) {
     await requireStack(ctx, name);
     return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
   }
   const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck;
+  const [rehearsed] = listRehearsals(ctx.deps, name);
   return {
     ...identifyStack(name),
     conditions: summary.conditions,
@@ -93,6 +100,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...(healthCheck === undefined ? {} : { healthCheck }),
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
+    ...(rehearsed && { lastRehearsal: rehearsed.result }),
     ...live,
   };
 }

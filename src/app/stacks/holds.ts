@@ -10,6 +10,7 @@ import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { isLocked } from '../../state/leases.ts';
+import { listLiveRuns } from '../../state/live-runs.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
@@ -46,7 +47,7 @@ export async function resumeStack(ctx: OperationContext, { stack }: StackInput):
 /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
 function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
   if (!isLocked(ctx.deps, stack)) return null;
-  return ctx.deps.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
+  return listLiveRuns(ctx.deps.store, { stack, outcome: 'running', limit: 1 })[0] ?? null;
 }
 
 /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */

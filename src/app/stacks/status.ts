@@ -12,6 +12,8 @@ import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.t
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
+import { toDrillLease } from '../../operations/restore/drill/drill-lease.ts';
+import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 
 export interface StackSummary {
@@ -38,7 +40,15 @@ export const identifyStack = (name: string) => ({ name, project: getProjectName(
 export const listStacks = (
   ctx: OperationContext,
   { node }: { readonly node?: string | undefined } = {},
-): readonly StackSummary[] => summarizeStacks(ctx, listStackIds(ctx, node));
+): readonly StackSummary[] => summarizeStacks(ctx, listShownStackIds(ctx, node));
+
+/** Omits the copies of a running drill or rehearsal. Those that a killed process left behind are shown. */
+export function listShownStackIds(ctx: OperationContext, node?: string): readonly string[] {
+  const copies = ctx.deps.state.archive.activeDrills
+    .list()
+    .flatMap(({ stack, names }) => (isLocked(ctx.deps, toDrillLease(getNodeName(stack))) ? names : []));
+  return listStackIds(ctx, node).filter((name) => !copies.includes(name));
+}
 
 /** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
 export function listStackIds(ctx: OperationContext, node?: string): readonly string[] {

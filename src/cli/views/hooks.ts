@@ -3,23 +3,35 @@
 import type { PhaseActions } from '../../app/hooks/sequences.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
+import { NO_SAFEGUARDS, type Safeguards } from '../../core/hook/safeguards.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import { type HookRecord, type RunRecord, runsHooksOnCopy } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 import { formatTable } from './table.ts';
 
 export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly PhaseActions[]): string {
   return sequences
-    .map(({ phase, actions }) => {
+    .map(({ phase, actions, safeguards = NO_SAFEGUARDS }) => {
       const rows = flattenActions(actions).map((action) => [
         action.id,
         formatActionName(action),
         formatDuration(action.timeoutMs),
         listActionNotes(action).join(', '),
       ]);
-      return `${io.paint('bold', phase)}\n${formatTable(['#', 'ACTION', 'TIMEOUT', ''], rows, io.width)}`;
+      return `${io.paint('bold', phase)}\n${formatTable(['#', 'ACTION', 'TIMEOUT', ''], [...listSafeguardRows(safeguards), ...rows], io.width)}`;
     })
     .join('\n\n');
+}
+
+/** They have no number, because `hooks log` has nothing for them. */
+function listSafeguardRows({ rehearsal, takesBackup }: Safeguards): readonly string[][] {
+  if (!rehearsal) return [];
+  const timeout = rehearsal.timeoutMs === null ? '-' : formatDuration(rehearsal.timeoutMs);
+  const failure = rehearsal.onFailure === 'continue' ? ', continues on failure' : '';
+  return [
+    ['-', 'rehearse', timeout, `on a copy of the latest archive${failure}`],
+    ...(takesBackup ? [['-', 'backup', '-', 'because of safeUpdates']] : []),
+  ];
 }
 
 /** Summarises the outcome of one hook phase for a table cell. */
@@ -38,13 +50,16 @@ const TAIL_LINES = 5;
 export function formatFailedHooks(io: Painter, stack: string, runs: readonly RunRecord[]): string {
   const lines: string[] = [];
   const seenPhases = new Set<string>();
-  for (const run of runs)
+  // The result of a rehearsal has these lines already.
+  for (const run of runs.filter(({ rehearsal }) => !rehearsal))
     for (const hook of run.hooks ?? []) {
-      const isNewest = !seenPhases.has(hook.phase);
-      seenPhases.add(hook.phase);
+      const isOnCopy = runsHooksOnCopy(run);
+      const isNewest = !isOnCopy && !seenPhases.has(hook.phase);
+      if (isNewest) seenPhases.add(hook.phase);
       const failed = hook.actions.filter((action) => action.result === 'failed');
       if (failed.length === 0) continue;
-      lines.push('', `${new Date(hook.startedAtMs).toISOString().slice(0, 19)} ${io.paint('bold', hook.phase)}`);
+      const title = `${io.paint('bold', hook.phase)}${isOnCopy ? ' on a copy' : ''}`;
+      lines.push('', `${new Date(hook.startedAtMs).toISOString().slice(0, 19)} ${title}`);
       for (const action of failed) {
         lines.push(`  ${oneLine(action.name)}: ${oneLine(action.message)}`);
         for (const line of action.tail.slice(-TAIL_LINES)) lines.push(`  ${io.paint('dim', '|')} ${oneLine(line)}`);

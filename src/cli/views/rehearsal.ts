@@ -9,8 +9,13 @@ const LABEL_WIDTH = 15;
 const formatRows = (label: string, lines: readonly string[]): readonly string[] =>
   lines.map((line, index) => (index === 0 ? label : '').padEnd(LABEL_WIDTH) + oneLine(line));
 
-export function formatRehearsal(rehearsal: Rehearsal): readonly string[] {
-  const { stack, revision, archive, archiveAgeMs, migrations, updateMs, notExercised, log } = rehearsal;
+export const formatRehearsal = (rehearsal: Rehearsal): readonly string[] => [
+  ...formatRehearsalDetails(rehearsal),
+  oneLine(`${rehearsal.stack}: ${summarizeRehearsal(rehearsal)}`),
+];
+
+export function formatRehearsalDetails(rehearsal: Rehearsal): readonly string[] {
+  const { revision, archive, archiveAgeMs, migrations, updateMs, notExercised, log } = rehearsal;
   return [
     ...formatRows('commit', [revision.slice(0, 12)]),
     ...formatRows('archive', archiveAgeMs === null ? [] : [`${archive.slice(0, 12)}, ${formatAge(archiveAgeMs)} old`]),
@@ -24,6 +29,5 @@ export function formatRehearsal(rehearsal: Rehearsal): readonly string[] {
       'log',
       log.map((line) => `| ${line}`),
     ),
-    oneLine(`${stack}: ${summarizeRehearsal(rehearsal)}`),
   ];
 }

@@ -123,6 +123,11 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
+  if (status.lastRehearsal) {
+    const { revision, outcome, step, atMs } = status.lastRehearsal;
+    const result = outcome === 'failed' ? `failed at ${step}` : outcome;
+    rows.push(['rehearsal', `${revision.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
+  }
   for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);
   if (lastRun)
     rows.push([

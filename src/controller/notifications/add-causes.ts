@@ -1,4 +1,5 @@
 // Adds to a message what changed and what the health check printed, so that its reader need not look them up.
+
 import { waitAtMost } from '../../core/async/race.ts';
 import type { Draft } from '../../core/notify/problem.ts';
 import { type CommitSummary, formatCommit } from '../../core/state/revision.ts';
@@ -6,6 +7,7 @@ import { shortenRevision } from '../../core/status/format-condition.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { findLastChange, formatImageChanges, listImageChanges } from '../../operations/source/last-change.ts';
+import { listOutermostRuns } from '../../state/live-runs.ts';
 import type { ControllerScope } from '../scope.ts';
 
 const COMMIT_TIMEOUT_MS = 2_000;
@@ -50,5 +52,7 @@ function findHealthCheck(deps: Dependencies, { stack, topic, reason, status }: D
   if (topic === 'health') return readHealthRecord(deps, stack).outage?.healthCheck;
   if (topic !== 'deploy' || (reason !== 'Unhealthy' && reason !== 'RolledBack')) return undefined;
   // A rollback or a retry may have followed the run that failed.
-  return deps.store.runs({ stack, limit: 2 }).find(({ outcome }) => outcome === 'failed')?.healthCheck;
+  return listOutermostRuns(deps.store, stack)
+    .slice(0, 2)
+    .find(({ outcome }) => outcome === 'failed')?.healthCheck;
 }

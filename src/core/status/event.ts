@@ -94,9 +94,15 @@ export interface RunRecord {
   readonly healthCheck?: string;
   /** The result of a run whose operation is `rehearsal`. Only such a run can be `inconclusive`. */
   readonly rehearsal?: Rehearsal;
+  /** Set if `stack` is the temporary copy of a drill or rehearsal. The history of the fleet omits such a run. */
+  readonly isCopy?: true;
   /** The hook phases that ran, in order. Absent if none ran. */
   readonly hooks?: readonly HookRecord[];
 }
+
+/** Whether the hooks of such a run ran on a copy of the stack, whose logs were removed with it. */
+export const runsHooksOnCopy = ({ operation }: Pick<RunRecord, 'operation'>): boolean =>
+  operation === 'drill' || operation === 'rehearsal';
 
 /** The result of one hook phase of a run. `windlass hooks log` shows an action's full log. */
 export interface HookRecord {

@@ -26,7 +26,7 @@ export class RunRecorder {
 
   /** Call this before the first mutation. */
   start({ id, changes = [], hooks, ...subject }: RunStart): RunRecord {
-    const { store, clock } = this.#deps;
+    const { store, clock, isCopy } = this.#deps;
     this.#record = {
       id: id ?? clock.id(),
       stack: this.#stack,
@@ -37,6 +37,7 @@ export class RunRecorder {
       message: '',
       changes,
       ...(hooks && { hooks }),
+      ...(isCopy && { isCopy }),
     };
     store.putRun(this.#record);
     return this.#record;

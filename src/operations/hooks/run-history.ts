@@ -1,4 +1,5 @@
 // Turns finished hook runs into history records and events, and reads their stored logs.
+
 import { flattenActions } from '../../core/hook/action.ts';
 import { outlineActions } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
@@ -7,6 +8,7 @@ import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { listLiveRuns } from '../../state/live-runs.ts';
 import type { OperationContext } from '../context.ts';
 
 /** Summarizes a run, listing only the actions that started. */
@@ -28,8 +30,7 @@ export function clearHookRun(ctx: OperationContext, { outcome, state }: HookResu
 
 /** Detects a crash that happened after the result was added to the history but before the journal was cleared. */
 export const isInHistory = ({ deps: { store } }: OperationContext, { run, startedAtMs, ended }: HookState): boolean =>
-  store
-    .runs({ stack: run.stack, limit: 5 })
+  listLiveRuns(store, { stack: run.stack, limit: 5 })
     .flatMap(({ hooks }) => hooks ?? [])
     .some(
       (record) => record.phase === run.phase && record.startedAtMs === startedAtMs && record.endedAtMs === ended?.atMs,
@@ -50,7 +51,7 @@ export function emitCountChanges({ deps }: OperationContext, { run, revision, ch
 export const appendToLatestRun =
   ({ deps: { store } }: OperationContext) =>
   (stack: string, hook: HookRecord): void => {
-    const newest = store.runs({ stack, limit: 5 }).find(({ operation }) => operation !== 'rehearsal');
+    const [newest] = listLiveRuns(store, { stack, limit: 1 });
     if (newest) store.putRun({ ...newest, hooks: [...(newest.hooks ?? []), hook] });
   };
 

@@ -1,4 +1,5 @@
 // Finds out what became of each stack that a merged pull request changed.
+
 import {
   filterAffected,
   identifyDeclaration,
@@ -8,6 +9,7 @@ import {
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
 import { listInventory } from '../../state/inventory.ts';
+import { listLiveRuns } from '../../state/live-runs.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 
@@ -103,9 +105,9 @@ async function findRemovalResult({ ctx: { deps } }: SectionInput, name: string):
 
 /** A later commit changed the stack again, so its status describes that commit. */
 async function findPastResult({ ctx }: SectionInput, name: string, commit: string): Promise<Result> {
-  const runs = ctx.deps.store
-    .runs({ stack: name, limit: MAX_RUNS })
-    .filter(({ revision, operation }) => revision === commit && operation !== 'rehearsal');
+  const runs = listLiveRuns(ctx.deps.store, { stack: name, limit: MAX_RUNS }).filter(
+    ({ revision }) => revision === commit,
+  );
   if (runs.some(({ outcome }) => outcome === 'succeeded')) return { outcome: 'succeeded', detail: '' };
   if (runs.some(({ outcome }) => outcome === 'running')) return WAITING;
   const failed = runs.find(({ outcome }) => outcome === 'failed');

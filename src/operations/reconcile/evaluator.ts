@@ -6,7 +6,6 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { joinsOtherContainers, lacksContainersForDiff } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
-import { findSafeguards } from '../../core/hook/safeguards.ts';
 import { isSameReference } from '../../core/images/pins.ts';
 import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
@@ -16,7 +15,6 @@ import {
   listRequiredStacks,
   mayDependOnOthers,
 } from '../../core/plan/dependencies.ts';
-import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
@@ -25,6 +23,7 @@ import type { ImageSelection } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
 import { pinResolved } from '../images/pin-model.ts';
 import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.ts';
@@ -389,16 +388,9 @@ export class StackEvaluator {
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       rolledBackFrom: null,
       // A copy is itself the rehearsal.
-      safeguards: desired.sandbox ? undefined : findSafeguards(stack, () => this.#hasBackups(stack)),
+      safeguards: desired.sandbox ? undefined : findStackSafeguards(this.#deps.state, stack),
     };
     return { ...evaluated, storageUpdate: await reviewRunningStack(this.#deps, evaluated) };
-  }
-
-  /** The schedule counts too, because the record of the last backup is lost with the state. */
-  #hasBackups(stack: LoadedStack): boolean {
-    return (
-      this.#deps.state.stack.lastBackups.get(stack.name) !== null || readBackupSettings(stack).schedule !== undefined
-    );
   }
 
   /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */

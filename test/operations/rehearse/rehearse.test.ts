@@ -1,5 +1,8 @@
 // Tests rehearsals and their gate on the simulator: the verdicts, the reuse of results, and what the live stack sees.
 import { describe, expect, it } from 'vitest';
+import { getHookRun, listHookRuns } from '../../../src/app/hooks/runs.ts';
+import { getStack } from '../../../src/app/stacks/details.ts';
+import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { previewHooks } from '../../../src/operations/hooks/due-phases.ts';
@@ -8,6 +11,7 @@ import { createRehearseAction } from '../../../src/operations/rehearse/gate.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { captureState, deployShop, FILES, worlds } from '../restore/drill-fixture.ts';
 
@@ -185,6 +189,54 @@ describe('a rehearsal', () => {
   });
 });
 
+describe('the views', () => {
+  const print = (world, line) => windlass(world.sim, line.split(' '));
+  const read = async (world, line) => JSON.parse((await print(world, `${line} -o json`)).out);
+
+  it('show a rehearsal, but neither as a run on the live stack nor with its copy', async () => {
+    const world = await deployFirst();
+    const commit = world.sim.source.push(declare({ version: 2, script: 'echo duplicate key; exit 1' }));
+    const listed = [];
+    const note = (line) => /^updating/.test(line) && listed.push(...listStacks(world.ctx).map(({ name }) => name));
+    const result = await run(world, { note });
+    expect(listed).toEqual(['shop']);
+    for (const command of ['history', 'events'])
+      expect(new Set((await read(world, command)).map(({ stack }) => stack))).toEqual(new Set(['shop']));
+    expect(await read(world, 'get shop')).toMatchObject({ lastRun: { operation: 'deploy' }, lastRehearsal: result });
+    expect((await print(world, 'get shop')).out).toMatch(
+      new RegExp(`^rehearsal ${commit.slice(0, 12)} on a copy, .* ago: failed at pre_update$`, 'm'),
+    );
+    const { out } = await print(world, 'history shop');
+    expect(out).toMatch(/rehearsal failed at pre_update: .*\n {2}commit .*\n {2}archive .* old\n/);
+    expect(out).toMatch(/migration .*s {2}pre_update: job migrate\n/);
+    expect(out.match(/\| duplicate key/g)).toHaveLength(1);
+    expect(out).not.toContain('hooks log');
+  });
+
+  it('keep the full log of the live hooks after a rehearsal of the same phase', async () => {
+    const world = await deployFirst();
+    world.sim.source.push(declare({ version: 2, script: 'echo live' }));
+    await apply(world);
+    world.sim.source.push(declare({ version: 3, script: 'echo copy' }));
+    await run(world);
+    const runs = (await listHookRuns(world.ctx, { stack: 'shop' })).filter(({ phase }) => phase === 'pre_update');
+    const details = await Promise.all(runs.map(({ id }) => getHookRun(world.ctx, { stack: 'shop', run: id })));
+    expect(details).toMatchObject([
+      { operation: 'rehearsal', actions: [{ log: 'copy', isTailOnly: true }] },
+      { operation: 'deploy', actions: [{ log: expect.stringContaining('live'), isTailOnly: false }] },
+    ]);
+  });
+
+  it('name the rehearsal of a phase that has no other action', async () => {
+    const world = await deployFirst({ settings: 'safeUpdates: true\n' });
+    expect((await print(world, 'hooks show shop')).out).toMatch(/^pre_update\n.*\n- +rehearse .*\n- +backup /);
+    for (const command of ['graph', 'run']) {
+      const { code, err } = await print(world, `hooks ${command} shop pre_update`);
+      expect([code, err]).toEqual([0, expect.stringMatching(/`windlass rehearse shop`\nshop has no other pre_update/)]);
+    }
+  });
+});
+
 describe('the gate', () => {
   it('keeps a failing update from the live stack, its files and its hooks', async () => {
     const mounted = (text) => ({
@@ -251,7 +303,11 @@ describe('the gate', () => {
     expect(previewHooks(planned)[0].actions).toEqual(['rehearse', 'backup', 'GET http://127.0.0.1:1/']);
     const first = await apply(world);
     const { archive: id } = world.sim.deps.state.stack.lastBackups.get('shop');
-    expect(first.message).toContain(`windlass request restore shop --archive ${id.slice(0, 12)}`);
+    expect(first.message).toContain(`windlass request restore shop --archive ${id} `);
+    expect((await getStack(world.ctx, { stack: 'shop' })).lastRun).toMatchObject({
+      operation: 'deploy',
+      outcome: 'failed',
+    });
     expect((await apply(world)).message).toBe(first.message);
     expect(listRuns(world, 'backup')).toHaveLength(2);
   });

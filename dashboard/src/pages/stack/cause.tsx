@@ -46,10 +46,10 @@ export function Commit({ commit }: { readonly commit: CommitSummary }) {
   );
 }
 
-export function HealthCheckOutput({ text }: { readonly text: string }) {
+export function ContainerOutput({ title, text }: { readonly title: string; readonly text: string }) {
   return (
     <dl className="diff whole-row health-output">
-      <dt>Health check output</dt>
+      <dt>{title}</dt>
       <dd>{text.split('\n').map(cleanLogLine).join('\n')}</dd>
     </dl>
   );
@@ -109,7 +109,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
           </div>
         ))}
       </dl>
-      {healthCheck && <HealthCheckOutput text={healthCheck} />}
+      {healthCheck && <ContainerOutput title="Health check output" text={healthCheck} />}
     </div>
   );
 }

@@ -1,9 +1,11 @@
 // A stack's deploys and other runs, with their outcomes, changes and hooks.
+
 import { Button } from '@mantine/core';
 import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
+import { runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useIsOperator } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
@@ -11,9 +13,11 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { Commit, HealthCheckOutput } from './cause.tsx';
+import { Commit, ContainerOutput } from './cause.tsx';
+import { cleanLogLine } from './log-text.ts';
 import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
+import { RehearsalDetails } from './rehearsal.tsx';
 
 const FIRST_PAGE = 25;
 /** The controller keeps no more runs of a stack. */
@@ -34,7 +38,7 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
       {(runs) =>
         runs.length === 0 ? (
           <EmptyState icon={History} title="No runs yet">
-            Deploys, backups and restores appear here.
+            Deploys, rehearsals, backups and restores appear here.
           </EmptyState>
         ) : (
           <Panel title="History">
@@ -66,13 +70,15 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
   return (
     <li>
       <span className="history-outcome">
-        <OutcomeBadge outcome={outcome} />
+        <OutcomeBadge outcome={run.rehearsal?.outcome ?? outcome} />
       </span>
       <div className="history-run">
         <div className="history-title">
           <b>{operation}</b>
           {revision && revision !== run.commit?.id && <CommitId id={revision} />}
-          <span className="dimmed grow">trigger: {trigger}</span>
+          <span className="dimmed grow">
+            {runsHooksOnCopy(run) && 'on a copy, '}trigger: {trigger}
+          </span>
           <span className="dimmed">
             <RelativeTime ms={startedAtMs} />
             {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
@@ -85,10 +91,11 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
         )}
         {message && (
           <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
-            {message}
+            {message.split('\n').map(cleanLogLine).join('\n')}
           </div>
         )}
-        {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}
+        {run.healthCheck && <ContainerOutput title="Health check output" text={run.healthCheck} />}
+        {run.rehearsal && <RehearsalDetails rehearsal={run.rehearsal} />}
         {changes.length > 0 && (
           <ul className="plain-list dimmed">
             {[...new Set(changes)].map((change) => (

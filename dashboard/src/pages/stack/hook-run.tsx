@@ -1,9 +1,11 @@
 // One run of a hook phase: its state machine, and the log of the selected action.
+
 import { Stack, Switch, Text, VisuallyHidden } from '@mantine/core';
 import { useMediaQuery } from '@mantine/hooks';
 import { type KeyboardEvent, useEffect, useMemo, useState } from 'react';
 import type { HookActionProgress, HookRunDetails } from '../../../../src/app/hooks/runs.ts';
 import { plural } from '../../../../src/core/plural.ts';
+import { runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -119,7 +121,8 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
       <Panel title={phase} actions={<OutcomeBadge outcome={outcome} />}>
         <Stack gap="sm">
           <Text size="sm" c="dimmed">
-            {run.operation} at <CommitId id={run.revision} />, started <RelativeTime ms={run.startedAtMs} />
+            {run.operation} at <CommitId id={run.revision} />
+            {runsHooksOnCopy(run) && ' on a copy'}, started <RelativeTime ms={run.startedAtMs} />
             {run.endedAtMs > 0 && `, took ${formatDuration(run.endedAtMs - run.startedAtMs)}`}
             {run.resumes > 0 && `, resumed ${plural(run.resumes, 'time')}`}
           </Text>
@@ -199,7 +202,7 @@ function ActionLog({ action, result }: { readonly action: HookActionProgress; re
         />
         {isTailOnly && (
           <Text size="sm" c="dimmed">
-            These are the last lines. Only the latest run of a phase keeps its full log.
+            These are the last lines. Only the latest run of a phase on the live stack keeps its full log.
           </Text>
         )}
       </Stack>

@@ -1,6 +1,8 @@
-// Chooses among a stack's hook runs. Without a choice, it shows the newest.
+// Chooses among a stack's hook runs. Without a choice, it shows the newest of the live stack.
+
 import { Stack } from '@mantine/core';
 import { Workflow } from 'lucide-react';
+import { runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
@@ -16,7 +18,7 @@ export function HooksTab({ stack, item }: TabProps) {
   return (
     <QueryView query={useHookRuns(stack)}>
       {(runs) => {
-        const shownId = item ?? runs[0]?.id;
+        const shownId = item ?? (runs.find((run) => !runsHooksOnCopy(run)) ?? runs[0])?.id;
         if (shownId === undefined)
           return (
             <EmptyState icon={Workflow} title="No hook has run">
@@ -28,11 +30,11 @@ export function HooksTab({ stack, item }: TabProps) {
             <nav className="hook-runs" aria-label="Hook runs">
               {runs
                 .filter(({ id }, index) => index < MAX_LISTED || id === shownId)
-                .map(({ id, phase, outcome, startedAtMs }) => {
+                .map(({ id, phase, operation, outcome, startedAtMs }) => {
                   const { tone, label } = describeOutcome(outcome);
                   return (
                     <a key={id} href={stackHref(stack, `hooks/${id}`)} aria-current={id === shownId || undefined}>
-                      <b>{phase}</b>
+                      <b>{runsHooksOnCopy({ operation }) ? `${phase} (${operation})` : phase}</b>
                       <StatusBadge plain tone={tone}>
                         {label} · <RelativeTime ms={startedAtMs} />
                       </StatusBadge>

@@ -3,13 +3,15 @@ import { formatAge } from '../../../../src/core/status/format-condition.ts';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import type { Appearance } from '../../status/stack-status.ts';
 
-/** The outcomes of runs, hook phases and hook actions. */
+/** The outcomes of runs, rehearsals, hook phases and hook actions. */
 const OUTCOMES: Readonly<Record<string, Appearance>> = {
   succeeded: { label: 'Succeeded', tone: 'good' },
+  passed: { label: 'Passed', tone: 'good' },
   done: { label: 'Done', tone: 'good' },
   running: { label: 'Running', tone: 'busy' },
   failed: { label: 'Failed', tone: 'bad' },
   restoreFailed: { label: 'Restore failed', tone: 'bad' },
+  inconclusive: { label: 'Inconclusive', tone: 'warn' },
   interrupted: { label: 'Interrupted', tone: 'warn' },
   cancelled: { label: 'Cancelled', tone: 'warn' },
   superseded: { label: 'Superseded', tone: 'paused' },

@@ -35,6 +35,8 @@ const DETAIL_TABS: Partial<Record<Reason, string>> = {
   InvalidSpec: 'diff',
   OutsideWindow: 'diff',
   RolledBack: 'history',
+  RehearsalFailed: 'history',
+  RehearsalInconclusive: 'history',
 };
 
 const BannerLink = ({ href, children }: { readonly href: string; readonly children: ReactNode }) => (
@@ -109,7 +111,7 @@ function LeftBehindBanner({ messages, actions }: { readonly messages: readonly s
 }
 
 export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
-  const { name: stack, node, applied, lastRun, holds, backup, conditions } = status;
+  const { name: stack, node, applied, lastRun, lastRehearsal, holds, backup, conditions } = status;
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
   const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
@@ -214,6 +216,23 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             'None'
           )}
         </Fact>
+        {lastRehearsal && (
+          <Fact
+            label="Last rehearsal"
+            note={
+              <>
+                <Anchor inherit href={stackHref(stack, 'history')} underline="always">
+                  <CommitId id={lastRehearsal.revision} /> on a copy
+                </Anchor>
+                , <RelativeTime ms={lastRehearsal.atMs} />
+              </>
+            }
+          >
+            <StatusBadge plain tone={describeOutcome(lastRehearsal.outcome).tone}>
+              {describeOutcome(lastRehearsal.outcome).label}
+            </StatusBadge>
+          </Fact>
+        )}
         <Fact
           label="Deployed commit"
           note={

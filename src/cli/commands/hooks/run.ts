@@ -5,13 +5,15 @@ import type { HookPhase } from '../../../core/spec/kinds/hooks.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { mentionSafeguards } from './mention-safeguards.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
 async function runPhase({ io, json, openApp, call }: CommandContext, stack: string, phase: HookPhase): Promise<number> {
   const app = await openApp();
   const record = await app.hooks.run({ stack, phase }, call);
+  const hasSafeguards = await mentionSafeguards(io, app.hooks, { stack, phase });
   if (json) io.json(record);
-  else if (record === null) io.log(`${stack} has no ${phase} hooks`);
+  else if (record === null) io.log(`${stack} has no ${hasSafeguards ? 'other ' : ''}${phase} hooks`);
   else {
     for (const action of record.actions)
       io.print(

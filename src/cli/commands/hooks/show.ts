@@ -4,6 +4,7 @@ import { renderMermaid } from '../../../core/hook/mermaid.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatSequences } from '../../views/hooks.ts';
+import { mentionSafeguards } from './mention-safeguards.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
 export const show: Command = {
@@ -34,10 +35,12 @@ export const graph: Command = {
   remote: true,
   async run({ io, json, args: [stack = '', phaseName = ''], openServices }) {
     const phase = parseHookPhase(phaseName);
-    const chart = await (await openServices('state')).hooks.graph({ stack, phase });
+    const { hooks } = await openServices('state');
+    const chart = await hooks.graph({ stack, phase });
     if (json) io.json(chart);
     else if (chart) io.print(renderMermaid(chart).trimEnd());
-    if (!chart) io.log(`${stack} has no ${phase} hooks`);
+    const hasSafeguards = await mentionSafeguards(io, hooks, { stack, phase });
+    if (!chart) io.log(`${stack} has no ${hasSafeguards ? 'other ' : ''}${phase} hooks`);
     return EXIT.done;
   },
 };

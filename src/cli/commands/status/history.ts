@@ -7,8 +7,10 @@ import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { formatCommit } from '../../../core/state/revision.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
+import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { type Command, countFlag } from '../../command.ts';
 import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
+import { formatRehearsalDetails } from '../../views/rehearsal.ts';
 import { formatTable } from '../../views/table.ts';
 
 export const command: Command = {
@@ -34,20 +36,36 @@ export const command: Command = {
             run.stack,
             run.operation,
             run.revision.slice(0, 7),
-            run.outcome,
+            run.rehearsal?.outcome ?? run.outcome,
             run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
             run.trigger,
-            [run.message || plural(run.changes.length, 'change'), ...(run.hooks ?? []).map(formatHook)].join('; '),
+            formatChanges(run),
           ]),
           io.width,
         ) +
           formatCommits(runs) +
           // Details are shown only for a single stack, to keep the full list readable.
-          (args[0] === undefined ? '' : `${formatRequestPlans(runs)}${formatFailedHooks(io, args[0], runs)}`),
+          (args[0] === undefined
+            ? ''
+            : `${formatRequestPlans(runs)}${formatRehearsals(runs)}${formatFailedHooks(io, args[0], runs)}`),
       );
     return 0;
   },
 };
+
+function formatChanges({ operation, message, changes, hooks = [] }: RunRecord): string {
+  if (operation === 'rehearsal') return message || 'on a copy of the data';
+  return [message || plural(changes.length, 'change'), ...hooks.map(formatHook)].join('; ');
+}
+
+function formatRehearsals(runs: readonly RunRecord[]): string {
+  const lines = runs.flatMap(({ startedAtMs, rehearsal }) => {
+    if (!rehearsal) return [];
+    const title = `${new Date(startedAtMs).toISOString().slice(0, 19)} rehearsal ${summarizeRehearsal(rehearsal)}`;
+    return ['', oneLine(title), ...formatRehearsalDetails(rehearsal).map((line) => `  ${line}`)];
+  });
+  return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
+}
 
 /** A table cuts long lines, so each revision is explained once below it. */
 function formatCommits(runs: readonly RunSummary[]): string {

@@ -115,7 +115,8 @@ export async function restoreCopies(
       signal,
       id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
       onTransfer,
-      note,
+      // The steps of the restore are what a drill tests, but would only distract from a rehearsal's update.
+      note: rehearsal ? () => {} : note,
       backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });
   }
@@ -173,6 +174,7 @@ export function createIsolatedContext(
 ): OperationContext {
   const isolatedCtx = new OperationContext({
     ...deps,
+    isCopy: true,
     vault: createDrillVault(deps.clock, deps.hide),
     net: {
       http: ({ url }) =>

@@ -2,7 +2,7 @@
 // up.
 
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
-import { asFault } from '../../../core/fault.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
@@ -72,7 +72,9 @@ async function runDrill(
     if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
       runUnfenced(() => run.finish('cancelled', fault.message));
     else recordResult(deps, run, { archive, outcome: 'failed', code: fault.code, message: deps.redact(fault.message) });
-    throw fault;
+    // The hook logs of the copy are removed with it, so the command that reads them would fail.
+    const { read, ...data } = fault.data;
+    throw read === undefined ? fault : new Fault(fault.code, fault.message, { data, cause: fault });
   } finally {
     await removeCopies(ctx, options.note);
   }

@@ -1,0 +1,42 @@
+// The details of a rehearsal: what it ran on, how long the update took, and what it leaves untested.
+import { formatAge } from '../../../../src/core/status/format-condition.ts';
+import type { Rehearsal } from '../../../../src/core/status/rehearsal.ts';
+import { Facts } from '../../components/facts.tsx';
+import { Message } from '../../components/message.tsx';
+import { ContainerOutput } from './cause.tsx';
+import { formatDuration } from './parts.tsx';
+
+const renderLines = (lines: readonly string[]) =>
+  lines.length > 0 &&
+  [...new Set(lines)].map((line) => (
+    <div key={line}>
+      <Message text={line} />
+    </div>
+  ));
+
+export function RehearsalDetails({ rehearsal }: { readonly rehearsal: Rehearsal }) {
+  const { archive, archiveAgeMs, updateMs, migrations, notExercised, log } = rehearsal;
+  return (
+    <>
+      {log.length > 0 && <ContainerOutput title="Last log lines" text={log.join('\n')} />}
+      <Facts
+        facts={[
+          [
+            'Archive',
+            archiveAgeMs !== null && (
+              <>
+                <span className="mono">{archive.slice(0, 12)}</span>, {formatAge(archiveAgeMs)} old at the time
+              </>
+            ),
+          ],
+          ['Update', updateMs !== null && formatDuration(updateMs)],
+          [
+            'Migration',
+            renderLines(migrations.map(({ name, durationMs }) => `${formatDuration(durationMs)}, ${name}`)),
+          ],
+          ['Not exercised', renderLines(notExercised)],
+        ]}
+      />
+    </>
+  );
+}

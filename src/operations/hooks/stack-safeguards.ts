@@ -1,0 +1,12 @@
+// Finds the safeguards of a stack's updates, which depend on whether the stack has backups.
+import { findSafeguards, type Safeguards } from '../../core/hook/safeguards.ts';
+import { readBackupSettings } from '../../core/plan/setting-changes.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { State } from '../../state/state.ts';
+
+/** The schedule counts too, because the record of the last backup is lost with the state. */
+export const findStackSafeguards = (state: State, stack: LoadedStack): Safeguards | undefined =>
+  findSafeguards(
+    stack,
+    () => state.stack.lastBackups.get(stack.name) !== null || readBackupSettings(stack).schedule !== undefined,
+  );
