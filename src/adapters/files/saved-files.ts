@@ -8,7 +8,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { OmittedFile, Permissions, SavedFile, SavedFiles } from '../../core/self-backup/contents.ts';
 import type { FileRoot } from '../../ports/installation.ts';
 import { getErrnoCode, nullIfMissing } from './errno.ts';
-import { syncFolder } from './fsync-directory.ts';
+import { fsyncDirectory } from './fsync-directory.ts';
 import { readUpTo } from './read-up-to.ts';
 
 const MAX_ROOT_BYTES = 16 * 1024 * 1024;
@@ -120,7 +120,7 @@ export async function placeFolder(path: string, folders: SavedFiles['folders']):
   const permissions = folders[path];
   await mkdir(path, { mode: permissions?.mode ?? 0o700 });
   if (permissions) await applyPermissions(path, permissions);
-  await syncFolder(dirname(path));
+  fsyncDirectory(dirname(path));
 }
 
 /** Returns false, and changes nothing, if a different file is there. The file appears complete or not at all. */
@@ -141,7 +141,7 @@ export async function placeFile(file: SavedFile, folders: SavedFiles['folders'])
       await handle.close();
       await rm(partial);
     }
-    await syncFolder(dirname(file.path));
+    fsyncDirectory(dirname(file.path));
     return true;
   } catch (cause) {
     throw new Fault('FILES_FAILED', `cannot write ${file.path}: ${getErrorMessage(cause)}`, { cause });
