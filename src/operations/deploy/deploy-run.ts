@@ -33,6 +33,8 @@ export interface DeployRun {
    * not while it settles, so that waiting never blocks another stack.
    */
   readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
+  /** Aborts at a graceful stop, which lets running steps finish. */
+  readonly stop?: AbortSignal | undefined;
   /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
   readonly superseded?: ReadonlyMap<string, AbortSignal>;
   /** Returns the controller's newest commit. Only the controller's deploys have it. */

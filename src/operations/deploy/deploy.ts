@@ -104,6 +104,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
     scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
+    stop: options.stop,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.getNewest ? { getNewest: options.getNewest } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),

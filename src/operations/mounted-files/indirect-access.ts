@@ -6,7 +6,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, Sandbox } from '../../core/state/desired.ts';
 import { formatStackId } from '../../core/state/stack-id.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -33,20 +33,20 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   const { hostAccess: policy } = deps.settings;
   const { name, runtime } = planned.stack;
   // Swarm neither builds nor mounts the project folder.
-  if (runtime === 'swarm' || !(isConfined(policy, name) || planned.desired.sandbox)) return null;
-  const model = await planned.readModel();
-  const problem =
-    (await findSandboxEscape(deps, planned, model)) ??
-    (isConfined(policy, name)
-      ? (findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model)))
-      : null);
+  if (runtime === 'swarm') return null;
+  let problem: string | null = null;
+  // The original of a copy has passed the rules of its own name.
+  if (planned.desired.sandbox) problem = await findSandboxEscape(deps, planned, planned.desired.sandbox);
+  else if (isConfined(policy, name)) {
+    const model = await planned.readModel();
+    problem = findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model));
+  }
   return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
 }
 
 /** Restored data can hold a link to anywhere. */
-async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, model: string): Promise<string | null> {
-  const { sandbox } = planned.desired;
-  if (!sandbox) return null;
+async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, sandbox: Sandbox): Promise<string | null> {
+  const model = await planned.readModel();
   const mounted = listUsedPaths(model).filter(({ kind }) => kind !== 'context' && kind !== 'dockerfile');
   for (const { path } of [...mounted, ...listJobUses(planned)]) {
     const root = sandbox.folders.find((folder) => isWithin(path, folder));

@@ -42,11 +42,22 @@ const PREPARATIONS: Readonly<Record<string, string>> = {
 };
 
 /** These come from the host or another system, whichever step meets them. */
+const CIRCUMSTANCES: ReadonlySet<FaultCode> = new Set([
+  'CANCELLED',
+  'DISK_TIMEOUT',
+  'FILES_FAILED',
+  'HOST_FILE_UNREADABLE',
+  'IMAGE_PULL_FAILED',
+  'LOCK_HELD',
+  'NOT_FOUND',
+  'OVERLAY_UNAVAILABLE',
+  'PLAN_STALE',
+  'SECRET_STORE_FAILED',
+  'USAGE',
+]);
+
 const isCircumstance = (code: FaultCode): boolean =>
-  isOutageCode(code) ||
-  /^(?:ARCHIVE_|PAYLOAD_|GIT_|STATE_|REHEARSAL_|IMAGE_PULL_FAILED|FILES_FAILED|LOCK_HELD|CANCELLED|NOT_FOUND|SECRET_STORE_FAILED|OVERLAY_UNAVAILABLE|HOST_FILE_UNREADABLE|PLAN_STALE)/.test(
-    code,
-  );
+  isOutageCode(code) || CIRCUMSTANCES.has(code) || /^(?:ARCHIVE|PAYLOAD|GIT|STATE|REHEARSAL)_/.test(code);
 
 export class Trial {
   readonly #ctx: OperationContext;

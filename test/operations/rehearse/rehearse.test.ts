@@ -312,6 +312,16 @@ describe('the gate', () => {
     expect(listRuns(world, 'backup')).toHaveLength(2);
   });
 
+  it('ends its rehearsal at a graceful stop', async () => {
+    const world = await deployFirst({ settings: GATE });
+    world.sim.source.push(declare({ version: 2, settings: GATE, script: 'sleep 200' }));
+    const [before, stop] = [listContainers(world), new AbortController()];
+    const onNote = (_phase, _stack, _step, _slot, line) => /^updating/.test(line) && stop.abort();
+    const { failures } = await world.sim.apply({ stop: stop.signal, progress: { onNote } });
+    expect([failures.get('shop').code, listContainers(world)]).toEqual(['CANCELLED', before]);
+    expect(listRuns(world, 'rehearsal')).toMatchObject([{ outcome: 'cancelled' }]);
+  });
+
   it('stalls the controller once, still heals, does not roll back, and lets the fix through', async () => {
     const settings = `${GATE}onFailure: rollback\n`;
     const world = await deployFirst({ settings });

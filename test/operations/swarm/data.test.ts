@@ -1,4 +1,5 @@
 // Tests backups, restores, drills and purges of Swarm stacks on the simulator: placement, refusals and crashes.
+
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -8,6 +9,8 @@ import { validateBackupGlobs } from '../../../src/operations/backup/data-locatio
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
+import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
+import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
 import { computeOperationDigest, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
@@ -349,6 +352,31 @@ describe('a restore', () => {
     const { world } = await archiveShop();
     await world.sim.run(drill(world.ctx, 'shop', { signal: never }));
     expect(world.process.callLog).toContain('payloads.write');
+    expect(world.swarm.services.map(({ Spec }) => Spec.Name)).toEqual(['shop_db']);
+    expect([world.listVolumes('w1'), world.listVolumes('w2')]).toEqual([{ shop_db: 'new' }, {}]);
+  });
+
+  it('rehearses an update on the node of the restored data, and leaves nothing on any node', async () => {
+    const { world } = await archiveShop();
+    const files = declareShop({ db: pinTo('w1') });
+    const compose = files['shop/compose.yaml']!.replace('image:', 'environment: { NEW: "1" }, image:');
+    const commit = world.sim.source.push({ ...files, 'shop/compose.yaml': compose });
+    const seen: unknown[] = [];
+    const note = (line: string) => {
+      if (line !== 'running the test hooks') return;
+      const { ContainerSpec, Resources } = world.swarm.service('shop-drill_db').Spec.TaskTemplate;
+      const volume = ContainerSpec.Mounts![0]!.Source!;
+      seen.push(
+        ContainerSpec.Env,
+        Resources?.Limits,
+        world.listHosts('shop-drill_db'),
+        world.listVolumes('w1')[volume],
+      );
+    };
+    const options = { signal: never, trigger: 'test', turn: 'wait', note } as const;
+    const result = await world.sim.run(rehearse(world.ctx, createSubject(world.ctx, 'shop', commit), options));
+    expect([result.outcome, result.message]).toEqual(['passed', expect.any(String)]);
+    expect(seen).toEqual([['NEW=1'], { MemoryBytes: 2 * 1024 ** 3 }, ['w1'], 'old']);
     expect(world.swarm.services.map(({ Spec }) => Spec.Name)).toEqual(['shop_db']);
     expect([world.listVolumes('w1'), world.listVolumes('w2')]).toEqual([{ shop_db: 'new' }, {}]);
   });

@@ -34,7 +34,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       const { evaluated, rehearsal } = await loadDue(run, ctx, payload.stack);
       if (!run.ctx.rehearseUpdate) throw new Error('this context cannot rehearse an update');
       const result = await run.ctx.rehearseUpdate(evaluated, {
-        signal: ctx.signal,
+        // It changes nothing that must be finished, and may take an hour.
+        signal: run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal,
         note: (line) => ctx.note(line),
         timeoutMs: rehearsal?.timeoutMs ?? null,
         // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
