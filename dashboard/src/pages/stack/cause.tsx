@@ -55,6 +55,10 @@ export function ContainerOutput({ title, text }: { readonly title: string; reado
   );
 }
 
+export const HealthCheckOutput = ({ text }: { readonly text: string }) => (
+  <ContainerOutput title="Health check output" text={text} />
+);
+
 export const formatRestarts = (count: number): string => `restarted ${plural(count, 'time')}`;
 
 function listSymptoms({ state, health, exitCode, error }: ServiceInstance): readonly string[] {
@@ -109,7 +113,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
           </div>
         ))}
       </dl>
-      {healthCheck && <ContainerOutput title="Health check output" text={healthCheck} />}
+      {healthCheck && <HealthCheckOutput text={healthCheck} />}
     </div>
   );
 }

@@ -13,7 +13,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { Commit, ContainerOutput } from './cause.tsx';
+import { Commit, HealthCheckOutput } from './cause.tsx';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
@@ -94,7 +94,7 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
             {message.split('\n').map(cleanLogLine).join('\n')}
           </div>
         )}
-        {run.healthCheck && <ContainerOutput title="Health check output" text={run.healthCheck} />}
+        {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}
         {run.rehearsal && <RehearsalDetails rehearsal={run.rehearsal} />}
         {changes.length > 0 && (
           <ul className="plain-list dimmed">
