@@ -106,6 +106,50 @@ export function describeStack(ui: Dashboard): void {
       await page.getByText('took the then branch').waitFor();
     });
 
+    it('shows rehearsals with their logs as text, and offers no return to their commits', async () => {
+      const passed = {
+        stack: ui.sample.names.db,
+        revision: 'a'.repeat(40),
+        outcome: 'passed',
+        step: null,
+        log: [],
+        archive: 'b'.repeat(64),
+        archiveAgeMs: 3 * 3_600_000,
+        migrations: [{ name: 'pre_update: job migrate', durationMs: 1_500 }],
+        updateMs: 4_000,
+        notExercised: [`not in the archive: ${MARKUP}`],
+        atMs: Date.now(),
+      };
+      const failed = { ...passed, outcome: 'failed', step: 'settle', log: [`\u001b[31mduplicate order ${MARKUP}`] };
+      const runs = Object.entries({ succeeded: passed, failed }).map(([outcome, rehearsal]) => ({
+        ...rehearsal,
+        id: outcome,
+        operation: 'rehearsal',
+        trigger: 'cli',
+        outcome,
+        startedAtMs: rehearsal.atMs,
+        endedAtMs: rehearsal.atMs,
+        changes: [],
+        rehearsal,
+      }));
+      const page = await open('db', 'history', {
+        async prepare(target) {
+          await target.route(/\/history\b/, (route) => route.fulfill({ json: runs }));
+          await target.route(`**/api/v1/stacks/${passed.stack}`, async (route) =>
+            route.fulfill({ json: { ...(await (await route.fetch()).json()), lastRehearsal: passed } }),
+          );
+        },
+      });
+      const list = page.getByRole('list', { name: 'Runs' });
+      await list.getByText(`duplicate order ${MARKUP}`, { exact: true }).waitFor();
+      expect(await list.getByRole('listitem').first().textContent()).toMatch(
+        /^Passedrehearsalaaaaaaaon a copy.*Archiveb{12}, 3h.*Migration1\.5s, pre_update: job migrateNot exercised/,
+      );
+      expect(await list.getByRole('button').count()).toBe(0);
+      expect(await page.locator('.stack-facts').textContent()).toContain('Last rehearsalPassedaaaaaaa on a copy');
+      await ui.checkLayout(page, 'stack-rehearsals');
+    });
+
     it('shows a failed hook and every tab at phone width', async () => {
       const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
       await page

@@ -89,6 +89,7 @@ const OUTCOMES: Readonly<Record<BackupRun['outcome'], Appearance>> = {
   interrupted: { label: 'interrupted', tone: 'warn' },
   cancelled: { label: 'cancelled', tone: 'neutral' },
   superseded: { label: 'superseded', tone: 'neutral' },
+  inconclusive: { label: 'inconclusive', tone: 'warn' },
 };
 
 function describeRun({ id, operation, outcome, message, startedAtMs, isPartial }: BackupRun): Entry {
