@@ -13,6 +13,7 @@ import { benchHeal } from './heal.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
+import { benchRehearse } from './rehearse.ts';
 import { benchResticReplica } from './restic-replica.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
@@ -47,6 +48,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   backup: () => benchBackup(),
   'restic-replica': () => benchResticReplica(),
   restore: () => benchRestore(),
+  rehearse: () => benchRehearse(),
   'tracked-files': () => benchTrackedFiles(),
   'backup-downtime': () => benchBackupDowntime(),
 };
