@@ -1,4 +1,4 @@
-// `npm run demo`: shows plan, apply, drift repair, hooks, a backup and an approved restore on a temporary fleet.
+// `npm run demo`: shows plan, apply, drift repair, hooks, a backup, a rehearsal and an approved restore.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -16,7 +16,7 @@ import {
 
 const print = (text = '') => process.stdout.write(`${text}\n`);
 const title = (text) => print(process.stdout.isTTY ? `\n\x1b[1m── ${text}\x1b[0m` : `\n── ${text}`);
-const WEB = (version) => `services:
+const WEB = (version, layout = 'list') => `services:
   site:
     image: windlass-test/web:${version}
     ports: ["127.0.0.1:28070:8080"]
@@ -28,6 +28,7 @@ const WEB = (version) => `services:
     command: sleep 2147483647
     init: true
     stop_grace_period: 1s
+    environment: { LAYOUT: ${layout} }
     volumes: ["notes:/notes"]
 volumes: { notes: {} }
 `;
@@ -44,6 +45,21 @@ kind: Job
 service: worker
 script: echo "rebuilding the index while the worker is stopped"
 `;
+const REHEARSED = `apiVersion: windlass/v1
+kind: Stack
+hooks:
+  pre_update:
+    - rehearse: true
+    - job: migrate
+`;
+/** Gives each order a folder, which works on an empty volume however the orders are listed. */
+const MIGRATE = (listOrders) => `apiVersion: windlass/v1
+kind: Job
+service: side
+script: cd /notes && touch orders && ${listOrders} | xargs -r mkdir
+`;
+/** One order is listed twice, as in real data. */
+const ORDERS = '1001\n1002\n1002';
 const JOBS = (command) => `services:
   migrate:
     image: windlass-test/busybox:1
@@ -123,7 +139,7 @@ await main(async () => {
   const waitUntil = async (isDone, what) => {
     const startedAt = Date.now();
     while (!isDone()) {
-      if (Date.now() - startedAt > 30_000) throw new SetUpError(`demo: ${what} did not happen in 30 s`, 1);
+      if (Date.now() - startedAt > 90_000) throw new SetUpError(`demo: ${what} did not happen in 90 s`, 1);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     print(`  ${what} after ${Date.now() - startedAt} ms`);
@@ -237,12 +253,29 @@ await main(async () => {
 
     title('9. Back up the stack: its definition and its data');
     const notes = 'wlt-demo-shop-side-1';
-    docker('exec', notes, 'sh', '-c', 'echo "three orders" > /notes/orders');
+    docker('exec', notes, 'sh', '-c', `printf '%s\\n' ${ORDERS.replaceAll('\n', ' ')} > /notes/orders`);
     const archive = await windlass(0, 'backup', 'wlt-demo-shop');
-    docker('exec', notes, 'sh', '-c', 'echo "oops" > /notes/orders');
+
+    title('10. An update is rehearsed on a copy of that backup, where its migration fails on a duplicate order');
+    push(
+      {
+        'stacks/wlt-demo-shop/stack.yaml': REHEARSED,
+        'stacks/wlt-demo-shop/migrate.job.yaml': MIGRATE('cat orders'),
+        'stacks/wlt-demo-shop/compose.yaml': WEB(2, 'folders'),
+      },
+      'A folder for each order',
+    );
+    await windlass(0, 'wait', 'wlt-demo-shop', '--for', 'Stalled', '--revision', 'head', '--timeout', '90s');
+    await windlass(0, 'history', 'wlt-demo-shop', '--limit', '2');
+    const listNotes = () => docker('exec', notes, 'ls', '/notes').replaceAll('\n', ' ');
+    print(`${listNotes()}    # the live data is untouched`);
+    push({ 'stacks/wlt-demo-shop/migrate.job.yaml': MIGRATE('sort -u orders') }, 'Skip duplicate orders');
+    await windlass(0, 'wait', 'wlt-demo-shop', '--for', 'Ready', '--revision', 'head', '--timeout', '90s');
+    print(`${listNotes()}    # the fix passed its rehearsal and was deployed`);
 
     if (canSign) {
-      title('10. A restore is requested in git and runs once, after two approvals');
+      title('11. A restore is requested in git and runs once, after two approvals');
+      docker('exec', notes, 'sh', '-c', 'echo "oops" > /notes/orders');
       signAs('admin1');
       const flags = ['--archive', archive, '--reason', 'the orders were overwritten', '--id', 'orders', '--yes'];
       await inClone('request', 'restore', 'wlt-demo-shop', ...flags);
@@ -260,7 +293,7 @@ await main(async () => {
           return '';
         }
       };
-      await waitUntil(() => readOrders() === 'three orders', 'the orders are back');
+      await waitUntil(() => readOrders() === ORDERS, 'the orders are back');
       await windlass(0, 'requests', 'orders');
     }
     await windlass(0, 'history');
