@@ -322,11 +322,11 @@ export const FAULTS = {
   },
   REHEARSAL_FAILED: {
     retry: 'retry',
-    help: 'the live stack is unchanged; push a fix or a revert, or repair the data, take a new backup and run `windlass reconcile STACK`',
+    help: 'the rehearsal did not touch the live stack; push a fix or a revert, or repair the data, take a new backup and run `windlass reconcile STACK`',
   },
   REHEARSAL_INCONCLUSIVE: {
     retry: 'retry',
-    help: 'the live stack is unchanged; fix the cause, or deploy without the gate: give the stack the action `rehearse: true` with `on_failure: continue`',
+    help: 'the rehearsal did not touch the live stack; fix the cause, or deploy without the gate: give the stack the action `rehearse: true` with `on_failure: continue`',
   },
   REHEARSAL_NO_DATA: {
     retry: 'manual',
