@@ -11,6 +11,7 @@ import type { Condition, Reason } from '../../core/status/condition.ts';
 import { listInventory } from '../../state/inventory.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
+import { listRehearsals } from '../rehearse/stored-results.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 
 const MAX_RUNS = 100;
@@ -90,8 +91,18 @@ async function findCurrentResult(input: SectionInput, name: string, commit: stri
   if (isApplied || ready?.status === 'True') return { outcome: 'succeeded', detail: '' };
   if (!ready) return WAITING;
   const isWaiting = ready.status === 'Unknown' || WAITING_REASONS.includes(ready.reason);
-  return { outcome: isWaiting ? 'waiting' : 'failed', detail: `${ready.reason}: ${ready.message}` };
+  return { outcome: isWaiting ? 'waiting' : 'failed', detail: describeCondition(input, name, ready) };
 }
+
+/** The message of a rehearsal can quote the stack's data, and a copy that waits for another repeats that one's message. */
+function describeCondition({ snapshot }: SectionInput, name: string, { reason, message }: Condition): string {
+  if (reason === 'RehearsalFailed' || reason === 'RehearsalInconclusive')
+    return `${reason}: the stack keeps its deployed version; ${pointToHistory(name)}`;
+  const followsCopy = reason === 'DependencyNotReady' && snapshot.fleet.stacks.get(name)?.previousCopy !== undefined;
+  return `${reason}: ${followsCopy ? 'waiting for an earlier node or another stack' : message}`;
+}
+
+const pointToHistory = (name: string): string => `see \`windlass history ${name}\``;
 
 async function findRemovalResult({ ctx: { deps } }: SectionInput, name: string): Promise<Result> {
   const applied = listInventory(deps).find(({ stack }) => stack === name);
@@ -111,6 +122,9 @@ async function findPastResult({ ctx }: SectionInput, name: string, commit: strin
   if (runs.some(({ outcome }) => outcome === 'succeeded')) return { outcome: 'succeeded', detail: '' };
   if (runs.some(({ outcome }) => outcome === 'running')) return WAITING;
   const failed = runs.find(({ outcome }) => outcome === 'failed');
+  // A run does not record whether its message is that of a rehearsal.
+  if (failed && listRehearsals(ctx.deps, name).length > 0)
+    return { outcome: 'failed', detail: `superseded by a later commit; ${pointToHistory(name)}` };
   if (failed) return { outcome: 'failed', detail: `superseded by a later commit after: ${failed.message}` };
   return { outcome: 'superseded', detail: 'a later commit changed the stack again' };
 }
