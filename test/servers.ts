@@ -21,6 +21,7 @@ export type ServerName =
   | 'caddy'
   | 'gitea'
   | 'docker-compose'
+  | 'postgres'
   | 'sshd'
   | 'docker-registry'
   | 'systemd-analyze'
