@@ -12,6 +12,7 @@ import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
+import { computeSimImageId } from '../../sim/docker/world.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { captureState, deployShop, FILES, worlds } from '../restore/drill-fixture.ts';
 
@@ -320,6 +321,47 @@ describe('the gate', () => {
     const { failures } = await world.sim.apply({ stop: stop.signal, progress: { onNote } });
     expect([failures.get('shop').code, listContainers(world)]).toEqual(['CANCELLED', before]);
     expect(listRuns(world, 'rehearsal')).toMatchObject([{ outcome: 'cancelled' }]);
+  });
+
+  it('rehearses exactly the image that a scheduled check found, and leaves the tag and the stack alone', async () => {
+    const image = 'registry.test/db:latest';
+    const files = declare({ script: 'sleep 5; exit 1', settings: `${GATE}imageUpdates: { schedule: "* * * * *" }\n` });
+    const world = new RestoreWorld();
+    worlds.push(world);
+    const { sim } = world;
+    sim.world.publish(image, '1');
+    sim.source.push({
+      ...files,
+      'shop/compose.yaml': files['shop/compose.yaml'].replace('windlass-test/busybox:1', image),
+    });
+    await sim.apply();
+    world.data.set('shop_data', 'rows');
+    await sim.run(createBackupAction(world.ctx)('shop', never));
+    const before = listContainers(world);
+    sim.world.publish(image, '2');
+    const controller = new Controller({ deps: sim.deps, pollMs: 60_000, intervalMs: 20_000, log: () => {} });
+    const isStalled = () => sim.deps.store.conditions('shop').some(({ reason }) => reason === 'RehearsalFailed');
+    const [tagged, jobs] = [new Set(), new Set()];
+    const watch = async (endMs) => {
+      await controller.start();
+      while (!isStalled() && sim.clock.nowMs() < endMs) {
+        tagged.add(sim.world.engine.imageId(image));
+        for (const { spec } of sim.world.engine.containers.values())
+          if (JSON.stringify(spec).includes('exit 1')) jobs.add(spec.imageId);
+        // What the registry has by now is not what the check found.
+        if (listRuns(world, 'rehearsal').length > 0) sim.world.publish(image, '3');
+        await sim.clock.sleep(200);
+      }
+      await controller.stop();
+    };
+    await sim.run(watch(sim.clock.nowMs() + 600_000));
+    tagged.add(sim.world.engine.imageId(image));
+    expect([isStalled(), [...tagged], [...jobs]]).toEqual([
+      true,
+      [computeSimImageId(image, '1')],
+      [computeSimImageId(image, '2')],
+    ]);
+    expect(listContainers(world)).toEqual(before);
   });
 
   it('stalls the controller once, still heals, does not roll back, and lets the fix through', async () => {
