@@ -71,6 +71,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const {
     source,
     pullRequestMirror,
+    fetchRevision,
     close: closeSource,
   } = openConfiguredSource(options, stateDir, clock, state.source.lastSpec.get());
   const secrets = openSecrets(options, stateDir, clock, source, state);
@@ -95,6 +96,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
     pullRequestMirror,
+    fetchRevision,
     forge,
     ...openStatusWriter(options, stateDir),
     ...(options.receivers && { receivers: options.receivers.map((receiver) => createReceiver(receiver, clock)) }),
@@ -118,6 +120,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       ...(options.secrets?.stores && { secretSchemes: Object.keys(options.secrets.stores).sort() }),
       ...(options.hostAccess && { hostAccess: options.hostAccess }),
       ...(options.rehearsals && { rehearsals: options.rehearsals }),
+      ...(options.rehearsesPullRequests && { rehearsesPullRequests: true }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       commitUrlPrefix: findCommitUrlPrefix(options.source.url, options.forge),

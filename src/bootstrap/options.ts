@@ -74,6 +74,7 @@ export interface DependencyOptions {
   readonly trust?: TrustOptions;
   readonly hostAccess?: HostAccessPolicy;
   readonly rehearsals?: RehearsalLimits;
+  readonly rehearsesPullRequests?: boolean;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
   readonly heartbeat?: HeartbeatSettings;

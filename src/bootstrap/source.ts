@@ -3,12 +3,13 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
+import { fetchRevision } from '../adapters/git/fetch-revision.ts';
 import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
 import { openSource } from '../adapters/git/git-source.ts';
 import { GitPullRequestMirror } from '../adapters/git/pull-request-mirror.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
+import type { FetchRevision, PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { Source, SourceSpec } from '../ports/source.ts';
 import type { DependencyOptions } from './options.ts';
 
@@ -17,7 +18,12 @@ export function openConfiguredSource(
   stateDir: string,
   clock: Clock,
   lastAccepted: SourceSpec | null,
-): { readonly source: Source; readonly pullRequestMirror: PullRequestMirror; close(): Promise<void> } {
+): {
+  readonly source: Source;
+  readonly pullRequestMirror: PullRequestMirror;
+  readonly fetchRevision: FetchRevision;
+  close(): Promise<void>;
+} {
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const credentials = createCredentialReader(options.access ?? {}, process.env);
   const network = {
@@ -36,19 +42,23 @@ export function openConfiguredSource(
     credentials,
     network,
   });
-  const pullRequestMirror = new GitPullRequestMirror({
+  const borrowing = {
     upstream: source,
     url: options.source.url,
     upstreamDir: mirrorDir,
-    mirrorDir: join(stateDir, 'git', `${options.source.name}.pull-requests`),
     clock,
     programs: { run, spawnStream },
     credentials,
     network,
+  };
+  const pullRequestMirror = new GitPullRequestMirror({
+    ...borrowing,
+    mirrorDir: join(stateDir, 'git', `${options.source.name}.pull-requests`),
   });
   return {
     source,
     pullRequestMirror,
+    fetchRevision: (name, signal) => fetchRevision(borrowing, join(stateDir, 'scratch'), name, signal),
     async close() {
       await pullRequestMirror.close();
       await source.close();

@@ -201,7 +201,7 @@ export class Controller {
         await this.#createHeartbeat()?.beat();
         await this.#status.runDue();
         await this.#selfBackup.finish(true);
-        await (await this.#createPullRequestReporter())?.run();
+        await (await this.#createPullRequestReporter())?.runOnce();
       });
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
       this.#loops.push(

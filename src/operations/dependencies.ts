@@ -10,7 +10,7 @@ import type { Installation } from '../ports/installation.ts';
 import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { NodeConnection } from '../ports/node-connection.ts';
-import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
+import type { FetchRevision, PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { HeartbeatMonitor, Receiver } from '../ports/receiver.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
@@ -49,6 +49,8 @@ export interface Settings {
   readonly hostAccess?: HostAccessPolicy;
   /** Absent if the defaults apply. */
   readonly rehearsals?: RehearsalLimits;
+  /** Whether the controller rehearses the pull requests that only bump images. */
+  readonly rehearsesPullRequests?: boolean;
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */
@@ -88,6 +90,8 @@ export interface Dependencies extends NodePorts {
   readonly forge: Forge | null;
   /** Only the controller's pull request reporter may use this: what it reads is not merged. */
   readonly pullRequestMirror?: PullRequestMirror;
+  /** Only for a commit that an operator has named: it need not be merged. */
+  readonly fetchRevision?: FetchRevision;
   /** Present if the settings turn on the status document. */
   readonly statusWriter?: StatusWriter;
   /** The receivers of notifications. Absent if the settings name none. */

@@ -13,3 +13,14 @@ export interface PullRequestMirror {
   clear(): Promise<void>;
   close(): Promise<void>;
 }
+
+/** A commit in a temporary mirror of its own, which `close` deletes. */
+export interface FetchedRevision {
+  readonly commit: string;
+  /** Reads the commit as well as the tracked branch. */
+  readonly source: Source;
+  close(): Promise<void>;
+}
+
+/** `name` is a full commit ID, or a ref as git abbreviates it. Returns null if the source lacks it. Throws GIT_* or USAGE. */
+export type FetchRevision = (name: string, signal: AbortSignal) => Promise<FetchedRevision | null>;

@@ -1,7 +1,7 @@
 // Creates private temporary folders with random names, and removes those that crashed processes left behind.
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
-import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
 import { nullIfMissing } from './errno.ts';
@@ -43,7 +43,8 @@ export class ScratchFolders {
     this.#directory = directory;
   }
 
-  async create(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
+  /** A folder that `isLongLived` is not taken for abandoned while this process runs. */
+  async create({ isLongLived = false } = {}): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const directory = join(this.#directory, `wl-scratch-${randomBytes(16).toString('hex')}`);
@@ -51,9 +52,12 @@ export class ScratchFolders {
     // Write the owner file first, or another process could treat the folder as abandoned.
     await writeFile(ownerFile, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
     await mkdir(directory, { mode: 0o700 });
+    const renew = (): void => void utimes(ownerFile, new Date(), new Date()).catch(() => {});
+    const timer = isLongLived ? setInterval(renew, CLEAN_INTERVAL_MS).unref() : undefined;
     return {
       directory,
       dispose: async () => {
+        clearInterval(timer);
         // The asynchronous form makes several trips to the thread pool for each of the nested folders.
         rmSync(directory, { recursive: true, force: true });
         rmSync(ownerFile, { force: true });

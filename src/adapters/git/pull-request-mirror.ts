@@ -10,8 +10,14 @@ import type { Source } from '../../ports/source.ts';
 import type { Programs } from '../process/run.ts';
 import { ClientFetcher } from './fetch/client-fetch.ts';
 import { Remote } from './fetch/remote.ts';
-import { buildGitEnvironment, buildMirrorArguments, type Credentials, writeGlobalConfig } from './git-command.ts';
-import { toGitProcessFault } from './git-fault.ts';
+import {
+  buildGitEnvironment,
+  buildListRefsArguments,
+  buildMirrorArguments,
+  type Credentials,
+  writeGlobalConfig,
+} from './git-command.ts';
+import { toFetchFault, toGitProcessFault } from './git-fault.ts';
 import { DEFAULT_SOURCE_LIMITS } from './git-source.ts';
 import { MAX_COMMIT_BYTES, MirrorHistory } from './history.ts';
 import { Mirror } from './mirror.ts';
@@ -20,6 +26,7 @@ import { isOid, requireOid } from './objects/object-reader.ts';
 import { TreeReader } from './objects/tree-reader.ts';
 import { replaceFile } from './ref-files.ts';
 import { parseAddress } from './source-address.ts';
+import { parseRemoteRefs } from './tracked-ref.ts';
 
 const MIB = 1024 * 1024;
 /** The most that one pull request may add to the tracked branch. */
@@ -46,6 +53,7 @@ export interface PullRequestMirrorOptions {
 
 interface Repository {
   readonly mirror: Mirror;
+  readonly remote: Remote;
   readonly fetcher: ClientFetcher;
   readonly reader: CatFileReader;
   readonly history: MirrorHistory;
@@ -99,6 +107,26 @@ export class GitPullRequestMirror implements PullRequestMirror {
     await (await this.#open()).fetcher.fetch(ref, signal);
     if (!(await this.#has(commit)))
       throw new Fault('GIT_REF_MISSING', `${ref} does not contain ${commit.slice(0, 12)} yet`);
+  }
+
+  /** Fetches a full ref, `HEAD` or a commit ID, which the caller has validated, and returns the object that it names. */
+  async fetchObject(name: string, signal: AbortSignal): Promise<string> {
+    return (await this.#open()).fetcher.fetch(name, signal);
+  }
+
+  /** Returns those of the full refs that the source has. */
+  async findRefs(refs: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    const { mirrorDir, upstream } = this.#options;
+    const { remote } = await this.#open();
+    const limits = { deadlineMs: DEADLINE_MS, maxOutputBytes: MIB, signal };
+    const { exitCode, stdout, stderr } = await remote
+      .run((address) => buildListRefsArguments(mirrorDir, address, refs), limits)
+      .catch((error: unknown) => {
+        throw toGitProcessFault(upstream.spec.name, error);
+      });
+    if (exitCode !== 0) throw toFetchFault(upstream.spec.name, stderr);
+    const { names } = parseRemoteRefs(stdout);
+    return refs.filter((ref) => names.includes(ref));
   }
 
   async findMergeBase(a: string, b: string, signal: AbortSignal): Promise<string | null> {
@@ -157,8 +185,10 @@ export class GitPullRequestMirror implements PullRequestMirror {
     const closing = new AbortController();
     const { signal } = closing;
     const reader = new CatFileReader(mirrorDir, programs);
+    const remote = new Remote({ address, mirrorDir, credentials, network, run });
     return {
       mirror,
+      remote,
       reader,
       closing,
       trees: new TreeReader(reader),
@@ -166,7 +196,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
       history: new MirrorHistory({ name, mirrorDir, reader, hasClient: true, run, deadlineMs: DEADLINE_MS, signal }),
       fetcher: new ClientFetcher(mirror, {
         name,
-        remote: new Remote({ address, mirrorDir, credentials, network, run }),
+        remote,
         run,
         clock,
         fetchBytes: this.#options.maxFetchBytes ?? MAX_FETCH_BYTES,

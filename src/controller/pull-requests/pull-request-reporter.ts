@@ -21,12 +21,15 @@ import type { Forge } from '../../ports/forge.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
 import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
 import type { ControllerScope } from '../scope.ts';
+import { RehearsalQueue } from './rehearsal-queue.ts';
 import { createSectionProviders } from './sections.ts';
 
 /** The longest time for the sections of one pull request, so that the others get their turn. */
 const SECTIONS_DEADLINE_MS = 3 * 60_000;
 /** The delay after the forge refused a comment or status, for example on a locked pull request. */
 const WRITE_RETRY_MS = 5 * 60_000;
+/** A single pass starts no rehearsal after this time, because the next pass cannot deploy before it has ended. */
+const PASS_REHEARSALS_MS = 5 * 60_000;
 
 /** What is known about one head of a pull request. After a restart, the forge adapter skips unchanged writes. */
 interface Memo {
@@ -47,16 +50,19 @@ export class PullRequestReporter {
   readonly #forge: Forge;
   readonly #mirror: PullRequestMirror;
   readonly #providers: readonly SectionProvider[];
+  readonly #rehearsals: RehearsalQueue | null;
   readonly #memos = new Map<number, Memo>();
   #running: Promise<void> | null = null;
   #runAgain = false;
   #outage: { readonly code: string; readonly failures: number; readonly retryAtMs: number } | null = null;
 
-  constructor(scope: ControllerScope, forge: Forge, mirror: PullRequestMirror, providers = createSectionProviders()) {
+  constructor(scope: ControllerScope, forge: Forge, mirror: PullRequestMirror, providers?: readonly SectionProvider[]) {
     this.#scope = scope;
     this.#forge = forge;
     this.#mirror = mirror;
-    this.#providers = providers;
+    const isRehearsing = scope.deps.settings.rehearsesPullRequests;
+    this.#rehearsals = isRehearsing ? new RehearsalQueue(scope, () => void this.run()) : null;
+    this.#providers = providers ?? createSectionProviders(this.#rehearsals);
   }
 
   /** Calls made during a run are merged into one more run. Never rejects. */
@@ -72,7 +78,15 @@ export class PullRequestReporter {
     return this.#running;
   }
 
+  /** Use this instead of `run` in a single pass, which has no later run to report the rehearsals. */
+  async runOnce(): Promise<void> {
+    await this.run();
+    await this.#rehearsals?.finish(PASS_REHEARSALS_MS);
+    await this.idle();
+  }
+
   async idle(): Promise<void> {
+    await this.#rehearsals?.idle();
     await this.#running;
   }
 
@@ -102,6 +116,8 @@ export class PullRequestReporter {
     if (branch.startsWith('refs/')) throw new Fault('USAGE', `the source tracks ${ref}, which is not a branch`);
     const follower = new PullRequestFollower(deps, this.#forge, branch);
     const pulls = await follower.list(accepted.commit, stop);
+    const open = pulls.filter(({ merge, closedAtMs }) => merge === null && closedAtMs === undefined);
+    this.#rehearsals?.keepHeads(new Set(open.map(({ headCommit }) => headCommit)));
     for (const pull of pulls) {
       stop.throwIfAborted();
       await this.#report(pull, follower);

@@ -44,3 +44,12 @@ export interface Section {
 
 /** Returns null if the pull request changes nothing that the section covers. It is called at every poll. */
 export type SectionProvider = (input: SectionInput) => Promise<Section | null>;
+
+/** Adds a value to a provider's cache, and drops the oldest one above `maxSize`. */
+export function remember<T>(cache: Map<string, T>, key: string, value: T, maxSize = 200): T {
+  cache.delete(key);
+  cache.set(key, value);
+  const [oldest] = cache.keys();
+  if (cache.size > maxSize && oldest !== undefined) cache.delete(oldest);
+  return value;
+}

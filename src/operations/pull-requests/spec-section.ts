@@ -18,27 +18,18 @@ import {
 } from '../preview/deploy-results.ts';
 import { previewMerge } from '../preview/preview-merge.ts';
 import { getStacksDir } from '../stack-paths.ts';
-import type { Section, SectionInput, SectionProvider } from './section.ts';
+import { remember, type Section, type SectionInput, type SectionProvider } from './section.ts';
 
 const PREVIEW_TIMEOUT_MS = 60_000;
 /** Drift changes a plan without changing any stored state. */
 const PREVIEW_MAX_AGE_MS = 10 * 60_000;
 const RETRY_AFTER_MS = 60_000;
-const MAX_CACHED = 200;
 const MAX_DETAIL_LENGTH = 300;
 
 interface CachedPreview {
   readonly inputs: string;
   readonly expiresAtMs: number;
   readonly section: Section | null;
-}
-
-function remember<T>(cache: Map<string, T>, key: string, value: T): T {
-  cache.delete(key);
-  cache.set(key, value);
-  const [oldest] = cache.keys();
-  if (cache.size > MAX_CACHED && oldest !== undefined) cache.delete(oldest);
-  return value;
 }
 
 export function createSpecSection(timeoutMs = PREVIEW_TIMEOUT_MS): SectionProvider {

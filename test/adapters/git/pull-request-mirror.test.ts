@@ -1,10 +1,11 @@
 // Tests that pull requests are readable in their own mirror, within limits, and never in the source's.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { fetchRevision } from '../../../src/adapters/git/fetch-revision.ts';
 import { openSource } from '../../../src/adapters/git/git-source.ts';
 import { GitPullRequestMirror } from '../../../src/adapters/git/pull-request-mirror.ts';
 import { run, spawnStream } from '../../../src/adapters/process/run.ts';
@@ -47,7 +48,9 @@ async function setUp() {
     git('switch', '-q', 'main');
     return head;
   };
-  return { upstream, mirror, mirrorDir, base, commit, propose };
+  const scratch = join(dir, 'scratch');
+  const fetch = (name: string) => fetchRevision({ upstream, url, upstreamDir, clock, programs }, scratch, name, signal);
+  return { upstream, mirror, mirrorDir, base, commit, propose, git, scratch, fetch };
 }
 
 it('reads a pull request and later commits of the tracked branch, and leaves the source without it', async () => {
@@ -84,4 +87,23 @@ it('starts afresh when it has outgrown its limit', async () => {
   await mirror.fetch('refs/pull/2/head', second, signal);
   await expect(mirror.source.commit(first)).rejects.toMatchObject({ code: 'GIT_OBJECT_MISSING' });
   expect((await mirror.source.commit(second)).id).toBe(second);
+});
+
+it('fetches a named revision into a temporary mirror, and into no other', async () => {
+  const { upstream, mirror, propose, git, scratch, fetch } = await setUp();
+  const [head, other] = [propose(1, 'text'), propose(2, 'other')];
+  await mirror.fetch('refs/pull/2/head', other, signal);
+  git('branch', 'renovate/postgres-16.x', head);
+  git('tag', '-a', '-m', 'release', 'v1.2', head);
+  for (const name of [head, 'renovate/postgres-16.x', 'v1.2', 'pull/1/head', 'refs/pull/1/head']) {
+    const { commit, source, close } = (await fetch(name))!;
+    expect([commit, (await source.list(commit)).entries.length]).toEqual([head, 2]);
+    await close();
+  }
+  expect([await fetch('missing'), await fetch('1'.repeat(40))]).toEqual([null, null]);
+  git('branch', 'v1.2', other);
+  for (const name of ['v1.2', 'refs/*', '--all']) await expect(fetch(name)).rejects.toMatchObject({ code: 'USAGE' });
+  for (const source of [upstream, mirror.source])
+    await expect(source.commit(head)).rejects.toMatchObject({ code: 'GIT_OBJECT_MISSING' });
+  expect([(await mirror.source.commit(other)).id, readdirSync(scratch)]).toEqual([other, []]);
 });

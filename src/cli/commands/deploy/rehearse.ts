@@ -17,7 +17,9 @@ export const command: Command = {
   example: 'windlass rehearse shop',
   arity: [1, 1],
   drains: true,
-  flags: { at: { type: 'string', value: 'REF', help: 'rehearse this commit instead of the newest one' } },
+  flags: {
+    at: { type: 'string', value: 'REF', help: 'rehearse this commit, branch or tag, even if it is not merged' },
+  },
   async run({ io, json, flags, args, openApp, call }) {
     try {
       const input = { stack: args[0] ?? '', at: textFlag(flags, 'at') };

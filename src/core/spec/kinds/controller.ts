@@ -457,8 +457,14 @@ const Rehearsals = Type.Object(
         default: '2g',
       }),
     ),
+    pullRequests: Type.Optional(
+      Type.Boolean({
+        description: 'whether to rehearse pull requests that change only image tags or digests; needs a `forge`',
+        default: false,
+      }),
+    ),
   },
-  { ...strict, description: 'a map with the limits of rehearsals' },
+  { ...strict, description: 'a map with the settings of rehearsals' },
 );
 
 export const Controller = Type.Object(

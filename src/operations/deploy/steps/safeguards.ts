@@ -50,10 +50,10 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
 }
 
 /** Returns the error that keeps the update from the live stack, or null. */
-function judge(result: Rehearsal, evaluated: EvaluatedStack): Fault | null {
+function judge(result: Rehearsal, { applied, index, resolved }: EvaluatedStack): Fault | null {
   const { outcome, code, log, stack } = result;
   if (outcome === 'passed') return null;
-  if (code === 'REHEARSAL_NO_DATA' && isStateless(evaluated)) return null;
+  if (code === 'REHEARSAL_NO_DATA' && isStateless(applied, index, resolved.desired.project)) return null;
   const data = { stack, log };
   if (outcome === 'failed') {
     // The last lines are often the only place where a service says why it did not start.
@@ -67,9 +67,13 @@ function judge(result: Rehearsal, evaluated: EvaluatedStack): Fault | null {
 }
 
 /** Such a stack has no data that a rehearsal could miss. */
-const isStateless = ({ applied, index, resolved: { desired } }: EvaluatedStack): boolean =>
+export const isStateless = (
+  applied: EvaluatedStack['applied'],
+  index: EvaluatedStack['index'],
+  project: string,
+): boolean =>
   (applied?.desired.services ?? []).flatMap(listServiceMounts).every(({ readOnly }) => readOnly) &&
-  listProjectContainers(index, desired.project).every((container) => listAnonymousMounts(container).length === 0);
+  listProjectContainers(index, project).every((container) => listAnonymousMounts(container).length === 0);
 
 /** A retry keeps the backup of the first attempt, whose hooks may have changed the data since. */
 export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {

@@ -1,0 +1,208 @@
+// The section for rehearsals: asks for those of an image bump, and shows each stack's result. It never shows a result's
+// message, log or gaps, which can quote the stack's data.
+import { code, codeBlock, joinBlocks, table } from '../../core/markdown/markdown.ts';
+import { isWithin } from '../../core/paths.ts';
+import { plural } from '../../core/plural.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import { formatDuration } from '../../core/spec/duration.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { dirname } from '../../core/spec/repository-path.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
+import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isStateless } from '../deploy/steps/safeguards.ts';
+import { hasBackups } from '../hooks/stack-safeguards.ts';
+import { createSubject, type RehearsalSubject } from '../rehearse/plan-update.ts';
+import { listRehearsals } from '../rehearse/stored-results.ts';
+import { type Bump, readBump } from './bump-source.ts';
+import { remember, type Section, type SectionInput, type SectionProvider } from './section.ts';
+
+/** As many as there can be open pull requests. */
+const MAX_CACHED = 1_000;
+const HOUR_MS = 3_600_000;
+
+export interface RehearsalJob {
+  readonly subject: RehearsalSubject;
+  /** Identifies the declared and the deployed stack. A running rehearsal is worthless once this changes. */
+  readonly version: string;
+}
+
+export interface RehearsalRunner {
+  /** Replaces the rehearsals that are wanted for a head. It does not wait for them. */
+  request(head: string, jobs: readonly RehearsalJob[]): void;
+  /** `code` is that of the error which kept the last try from starting. */
+  getProgress(head: string, stack: string): { readonly isRunning: boolean; readonly code?: string | undefined };
+}
+
+interface Analysis {
+  readonly tip: string;
+  readonly bump: Bump | null;
+  /** The state keeps fewer results than there can be pull requests, and a lost one must not be rehearsed again. */
+  readonly seen: Map<string, StoredRehearsal>;
+}
+
+interface Row {
+  readonly stack: string;
+  readonly outcome: Rehearsal['outcome'] | 'running' | 'queued' | 'without data' | 'not rehearsed';
+  readonly code?: string | undefined;
+  readonly result?: Rehearsal;
+}
+
+/** In the order in which the description counts them. */
+const STATES: Readonly<Record<Row['outcome'], Section['state']>> = {
+  failed: 'failure',
+  inconclusive: 'pending',
+  running: 'pending',
+  queued: 'pending',
+  passed: 'success',
+  'without data': 'success',
+  'not rehearsed': 'success',
+};
+
+export function createRehearsalSection(runner: RehearsalRunner): SectionProvider {
+  const analyses = new Map<string, Analysis>();
+  return async (input) => {
+    const { ctx, snapshot, head, changedPaths, mergeCommit, isClosed } = input;
+    // The gate's result is a part of the deploy.
+    if (mergeCommit !== null) return null;
+    const { deps } = ctx;
+    const tip = snapshot.revision.commit;
+    let analysis = analyses.get(head);
+    if (analysis?.tip !== tip)
+      analysis = remember(
+        analyses,
+        head,
+        { tip, bump: await readBump(input), seen: analysis?.seen ?? new Map() },
+        MAX_CACHED,
+      );
+    const { bump, seen } = analysis;
+    const stacks = await listTouchedStacks(input, bump?.paths ?? changedPaths);
+    // Nothing is awaited between reading a result and asking for one, or a rehearsal that ends then would run twice.
+    const jobs: RehearsalJob[] = [];
+    const results = stacks.map((stack) => {
+      const { name } = stack;
+      const stored = listRehearsals(deps, name).find(({ result }) => result.revision === head) ?? seen.get(name);
+      if (stored) seen.set(name, stored);
+      if (!bump || isClosed) return stored?.result ?? null;
+      const { version, basis } = describeBasis(deps, stack, snapshot.fleet.stacks);
+      const isCurrent =
+        stored?.result.outcome === 'inconclusive' ? stored.basis === basis : stored?.basis?.startsWith(version);
+      if (stored && isCurrent) return stored.result;
+      jobs.push({ version, subject: { ...createSubject(ctx, name, bump.commit, bump.source), revision: head, basis } });
+      return null;
+    });
+    if (!isClosed) runner.request(head, jobs);
+    const rows = stacks.map(({ name: stack }, index): Row | Promise<Row> => {
+      const result = results[index];
+      if (result) return judgeResult(input, result);
+      if (!bump || isClosed) return { stack, outcome: 'not rehearsed' };
+      const { isRunning, code } = runner.getProgress(head, stack);
+      return { stack, outcome: isRunning ? 'running' : 'queued', code };
+    });
+    return rows.length > 0 ? formatSection(await Promise.all(rows), input) : null;
+  };
+}
+
+/** Lists the deployed stacks with backups that use one of the paths. It reads only the accepted declarations. */
+async function listTouchedStacks(
+  { ctx: { deps }, source, snapshot, head, changedPaths }: SectionInput,
+  changed: readonly string[],
+): Promise<readonly LoadedStack[]> {
+  const paths = changed.filter((path) => !/^(?:requests|trust)\//.test(path));
+  if (paths.length === 0) return [];
+  const existing = new Set(snapshot.listing.entries.map(({ path }) => path));
+  const proposed = new Set((await source.list(head)).entries.map(({ path }) => path));
+  const isTouched = ({ layout, place, files }: LoadedStack): boolean => {
+    const used = new Set([place.file, ...files.map(({ path }) => path)]);
+    const isUsed = (path: string): boolean =>
+      used.has(path) ||
+      (path.endsWith('.job.yaml') && dirname(path) === dirname(place.file)) ||
+      (layout.kind === 'app'
+        ? isWithin(path, layout.app.directory)
+        : !existing.has(path) && isWithin(path, layout.directory));
+    const isRemoved = changedPaths.includes(place.file) && !proposed.has(place.file);
+    return !isRemoved && paths.some(isUsed);
+  };
+  return [...snapshot.fleet.stacks.values()].filter(
+    (stack) => isTouched(stack) && deps.store.applied(stack.name) !== null && hasBackups(deps.state, stack),
+  );
+}
+
+/** Only an inconclusive result depends on the archives, or each backup would repeat every rehearsal. */
+function describeBasis(
+  { store, state }: Dependencies,
+  { name, sourceDigest, hooks, jobs }: LoadedStack,
+  stacks: ReadonlyMap<string, LoadedStack>,
+): { readonly version: string; readonly basis: string } {
+  const applied = store.applied(name);
+  const version = digestParts(sourceDigest, JSON.stringify([hooks, jobs, applied?.desired.digest, applied?.imageIds]));
+  const members = new Set([name]);
+  for (const member of members)
+    for (const provider of Object.values(stacks.get(member)?.integrate ?? {})) members.add(provider);
+  const archives = [...members].map((member) => state.stack.lastBackups.get(member)?.archive ?? '');
+  return { version, basis: `${version} ${digestParts(...archives)}` };
+}
+
+/** As at the gate, a stack that keeps no data is not held up for having none. */
+async function judgeResult({ ctx }: SectionInput, result: Rehearsal): Promise<Row> {
+  const { stack, outcome } = result;
+  if (result.code === 'REHEARSAL_NO_DATA') {
+    const index = await ctx.forStack(stack).observer.observe([getProjectName(stack)]);
+    if (isStateless(ctx.deps.store.applied(stack), index, getProjectName(stack)))
+      return { stack, outcome: 'without data', result };
+  }
+  return { stack, outcome, code: result.code, result };
+}
+
+function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): Section {
+  const counts = Object.keys(STATES).flatMap((outcome) => {
+    const { length } = rows.filter((row) => row.outcome === outcome);
+    return length > 0 ? `${plural(length, 'stack')} ${outcome}` : [];
+  });
+  const description = `Rehearsal: ${counts.join(', ')}`;
+  const states = rows.map(({ outcome }) => STATES[outcome]);
+  const missing = isClosed ? [] : rows.filter(({ outcome }) => outcome === 'not rehearsed');
+  const finished = rows.filter(({ result }) => result).map(({ stack }) => code(`windlass history ${stack}`));
+  return {
+    description,
+    state: states.includes('failure') ? 'failure' : states.includes('pending') ? 'pending' : 'success',
+    markdown: joinBlocks([
+      `### ${description}`,
+      table(['Stack', 'Result', 'Archive age', 'Migrations', 'Update', 'Not exercised'], rows.map(formatRow)),
+      finished.length > 0
+        ? `The details can quote data, so they stay on the controller: ${finished.join(', ')}.`
+        : null,
+      ...(missing.length > 0
+        ? [
+            'Only a change of image tags or digests that merges cleanly is rehearsed automatically. A rehearsal gives this commit a copy of the data and the secrets, so review it first. Then run on the controller:',
+            codeBlock(missing.map(({ stack }) => `windlass rehearse ${stack} --at ${head}`).join('\n'), 'sh'),
+          ]
+        : []),
+    ]),
+  };
+}
+
+function formatRow({ stack, outcome, code: errorCode, result }: Row): readonly string[] {
+  const verdict = `${outcome}${result?.step ? ` at ${code(result.step)}` : ''}${errorCode ? ` (${code(errorCode)})` : ''}`;
+  if (!result) return [code(stack), verdict, '', '', '', ''];
+  const { archiveAgeMs, migrations, updateMs, notExercised } = result;
+  const migrationMs = migrations.reduce((sum, { durationMs }) => sum + durationMs, 0);
+  return [
+    code(stack),
+    verdict,
+    archiveAgeMs === null ? '' : formatArchiveAge(archiveAgeMs),
+    migrations.length > 0 ? formatTime(migrationMs) : '',
+    updateMs === null ? '' : formatTime(updateMs),
+    String(notExercised.length),
+  ];
+}
+
+const formatTime = (ms: number): string =>
+  ms < 10_000 ? `${(ms / 1_000).toFixed(1)}s` : formatDuration(Math.round(ms / 1_000) * 1_000);
+
+function formatArchiveAge(ms: number): string {
+  const hours = Math.floor(ms / HOUR_MS);
+  if (hours === 0) return 'under an hour';
+  return hours < 48 ? plural(hours, 'hour') : plural(Math.floor(hours / 24), 'day');
+}
