@@ -84,7 +84,9 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
       const { name } = stack;
       const stored = listRehearsals(deps, name).find(({ result }) => result.revision === head) ?? seen.get(name);
       if (stored) seen.set(name, stored);
-      if (!bump || isClosed) return stored?.result ?? null;
+      if (isClosed) return stored?.result ?? null;
+      // A result with a basis is that of an earlier merge, and not an operator's.
+      if (!bump) return stored && stored.basis === undefined ? stored.result : null;
       const { version, basis } = describeBasis(deps, stack, snapshot.fleet.stacks);
       const isCurrent =
         stored?.result.outcome === 'inconclusive' ? stored.basis === basis : stored?.basis?.startsWith(version);

@@ -212,6 +212,15 @@ it('repeats an inconclusive one only for a new archive, and reports within a sin
   expect(await pass()).toEqual([expect.stringMatching(/^success.*passed$/), 2]);
 });
 
+it('withdraws the result of a bump that no longer merges', async () => {
+  const t = await setUp();
+  const head = t.open(compose('shop', 2));
+  await t.start();
+  await t.untilStatus(head, /passed$/);
+  t.push(compose('shop', '1 # pinned'));
+  await t.until(() => t.written.at(-1).includes('1 stack not rehearsed'));
+});
+
 it('does not hold the status of a stack that keeps no data', async () => {
   const t = await setUp({ data: '', files: compose('shop', 1, '', '[]') });
   const head = t.open(compose('shop', 2, '', '[]'));
