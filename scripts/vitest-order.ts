@@ -25,6 +25,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/guides': 116,
   'integration/drift-beyond-compose': 113,
   'integration/contract-compose5': 105,
+  'integration/rehearse-postgres': 200,
   'integration/policy-pull-request': 102,
   'integration/backup-mounts': 101,
   'integration/swarm-data': 100,
