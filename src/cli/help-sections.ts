@@ -15,8 +15,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
     title: 'Deploy',
     rows: [
       { names: ['plan', 'diff'], summary: 'show what a deploy would change, or one stack in detail' },
-      'rehearse',
-      'apply',
+      { names: ['apply', 'rehearse'], summary: 'deploy the latest commit, or try it on a copy of the data' },
       'run',
       'reconcile',
       'rollback',
