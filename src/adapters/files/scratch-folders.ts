@@ -1,6 +1,5 @@
 // Creates private temporary folders with random names, and removes those that crashed processes left behind.
 import { randomBytes } from 'node:crypto';
-import { rmSync } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
@@ -47,7 +46,8 @@ export class ScratchFolders {
   async create({ isLongLived = false } = {}): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    const directory = join(this.#directory, `wl-scratch-${randomBytes(16).toString('hex')}`);
+    const name = `wl-scratch-${randomBytes(16).toString('hex')}`;
+    const directory = join(this.#directory, name);
     const ownerFile = directory + OWNER_SUFFIX;
     // Write the owner file first, or another process could treat the folder as abandoned.
     await writeFile(ownerFile, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
@@ -58,9 +58,7 @@ export class ScratchFolders {
       directory,
       dispose: async () => {
         clearInterval(timer);
-        // The asynchronous form makes several trips to the thread pool for each of the nested folders.
-        rmSync(directory, { recursive: true, force: true });
-        rmSync(ownerFile, { force: true });
+        await this.#remove(name);
       },
     };
   }
@@ -80,11 +78,12 @@ export class ScratchFolders {
     const names = new Set(
       entries.map((name) => (name.endsWith(OWNER_SUFFIX) ? name.slice(0, -OWNER_SUFFIX.length) : name)),
     );
-    for (const name of names) {
-      if (!SCRATCH_NAME.test(name) || !(await this.#isAbandoned(name))) continue;
-      await rm(join(this.#directory, name), { recursive: true, force: true });
-      await rm(join(this.#directory, name + OWNER_SUFFIX), { force: true });
-    }
+    for (const name of names) if (SCRATCH_NAME.test(name) && (await this.#isAbandoned(name))) await this.#remove(name);
+  }
+
+  async #remove(name: string): Promise<void> {
+    await rm(join(this.#directory, name), { recursive: true, force: true });
+    await rm(join(this.#directory, name + OWNER_SUFFIX), { force: true });
   }
 
   async #isAbandoned(name: string): Promise<boolean> {
