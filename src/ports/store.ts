@@ -24,15 +24,22 @@ export interface Lease {
   readonly expiresAtMs: number;
 }
 
+export interface WrittenStacks {
+  readonly stacks: readonly string[];
+  readonly position: number;
+}
+
 export interface Store {
   // Deployments
   applied(stack: string): Applied | null;
   allApplied(): readonly Applied[];
   /** Lists the stacks whose record any process has written after `position`, which is 0 or that of an earlier result. */
-  appliedSince(position: number): { readonly stacks: readonly string[]; readonly position: number };
+  appliedSince(position: number): WrittenStacks;
   putApplied(applied: Applied): void;
   deleteApplied(stack: string): void;
   attempt(stack: string): Attempt | null;
+  /** Like `appliedSince`, with positions of its own. */
+  attemptsSince(position: number): WrittenStacks;
   putAttempt(attempt: Attempt): void;
   deleteAttempt(stack: string): void;
   written(stack: string): Written;

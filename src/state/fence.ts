@@ -20,6 +20,7 @@ const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'allApplied',
   'appliedSince',
   'attempt',
+  'attemptsSince',
   'written',
   'resolved',
   'holds',

@@ -7,6 +7,7 @@ const READ_METHODS: readonly PropertyKey[] = [
   'allApplied',
   'appliedSince',
   'attempt',
+  'attemptsSince',
   'written',
   'holds',
   'allHolds',

@@ -134,6 +134,27 @@ it('finds the undeclared stacks that any process adds or removes after the first
   expect(list()).toEqual(['blog', 'wiki']);
 });
 
+it('finds a new first deploy of an undeclared stack without listing all that are under way', async () => {
+  const { sim } = fleet;
+  const { store, state } = sim.deps;
+  fleet.push(declare('shop', ''));
+  await sim.apply();
+  const declared = { ...(await sim.ctx.reader.read(await sim.source.fetch())).fleet };
+  const list = () => listUndeclaredInventory(sim.deps, declared).map(({ stack }) => stack);
+  const record = store.applied('shop')!;
+  const startDeploy = (stack: string) => {
+    markInstalling(state, { ...record, stack });
+    store.putAttempt({ stack } as never);
+  };
+  markInstalling(state, { ...record, stack: 'crashed-before-its-attempt' });
+  startDeploy('early');
+  expect(list()).toEqual(['crashed-before-its-attempt', 'early']);
+  const listings = vi.spyOn(state.stack.installing, 'ids');
+  startDeploy('late');
+  expect(list()).toEqual(['crashed-before-its-attempt', 'early', 'late']);
+  expect(listings).not.toHaveBeenCalled();
+});
+
 it('shares only the unchanged containers between two observations', async () => {
   const { sim } = fleet;
   fleet.push({ ...declare('shop', ''), ...declare('wiki', '') });

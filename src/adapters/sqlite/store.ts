@@ -107,10 +107,7 @@ export function openStore(input: StoreInput): StateStore {
 
   const selectValue = database.prepare('SELECT body FROM named_values WHERE key = ?');
   const selectValues = database.prepare('SELECT key, body FROM named_values WHERE key >= ? AND key < ? ORDER BY key');
-  // One array is several times faster to fetch than a row for each key.
-  const selectKeys = database.prepare(
-    'SELECT json_group_array(key) AS keys FROM (SELECT key FROM named_values WHERE key >= ? AND key < ? ORDER BY key)',
-  );
+  const selectKeys = database.prepare('SELECT key FROM named_values WHERE key >= ? AND key < ? ORDER BY key');
   const upsertValue = database.prepare('INSERT OR REPLACE INTO named_values VALUES (?, ?)');
   const deleteValuesFrom = database.prepare('DELETE FROM named_values WHERE key >= ? AND key < ?');
   const deleteValue = database.prepare('DELETE FROM named_values WHERE key = ?');
@@ -145,6 +142,7 @@ export function openStore(input: StoreInput): StateStore {
     putApplied: (record) => applied.put(record.stack, record),
     deleteApplied: (stack) => applied.delete(stack),
     attempt: (stack) => attempts.get(stack),
+    attemptsSince: (position) => attempts.since(position),
     putAttempt: (attempt) => attempts.put(attempt.stack, attempt),
     deleteAttempt: (stack) => attempts.delete(stack),
     written: (stack) => written.get(stack) ?? {},
@@ -288,7 +286,7 @@ export function openStore(input: StoreInput): StateStore {
       const rows = selectValues.all(prefix, prefix + LAST_CHARACTER);
       return new Map(rows.map((row) => [String(row['key']), JSON.parse(String(row['body'])) as unknown]));
     },
-    valueKeys: (prefix) => JSON.parse(String(selectKeys.get(prefix, prefix + LAST_CHARACTER)?.['keys'])) as string[],
+    valueKeys: (prefix) => selectKeys.all(prefix, prefix + LAST_CHARACTER).map((row) => String(row['key'])),
 
     changeCounter: () => database.changes(),
     close: () => database.close(),
