@@ -8,6 +8,7 @@ import { compareTimes, measureMs, median, type Row } from './rig.ts';
 
 const PARALLEL = 4;
 const RUNS = 5;
+const FIRST_SETTLE_MS = 1_000;
 const SETTLE_MS = 10_000;
 const CHANGED_SHARE = 0.2;
 /** Without networks, because an engine's default address pools hold only about 30. */
@@ -74,7 +75,8 @@ export async function benchCommands(size: number): Promise<readonly Row[]> {
       median(Array.from({ length: RUNS }, () => timeWindlass(fleet, ...args)));
 
     const validateMs = timeWindlass(fleet, 'validate');
-    const firstMs = timeWindlass(fleet, 'apply', '--yes', '--settle', '1s');
+    const firstMs = timeWindlass(fleet, 'apply', '--yes', '--settle', `${FIRST_SETTLE_MS}ms`);
+    const firstFloor = (peer.validate + peer.first + FIRST_SETTLE_MS) / peer.first;
     // The exit code fails the benchmark unless the plan is empty.
     const planMs = repeat('plan', '--detailed-exitcode');
     const before = new Set(listContainers());
@@ -85,8 +87,15 @@ export async function benchCommands(size: number): Promise<readonly Row[]> {
     const onceMs = repeat('run', '--once');
     return [
       row('validate', validateMs, 'config -q', peer.validate, 1, 'with an empty state'),
-      row('apply-first', firstMs, 'up -d', peer.first, 1.15, 'after validate; settle 1 s'),
-      row('plan-noop', planMs, 'up -d', peer.noop, 0.15, `median of ${RUNS}`),
+      row(
+        'apply-first',
+        firstMs,
+        'up -d',
+        peer.first,
+        Math.max(1.15, firstFloor),
+        `settle 1 s; the floor of one config and one up per stack and the settle time is ${Math.round(100 * firstFloor)} %`,
+      ),
+      row('plan-noop', planMs, 'up -d', peer.noop, 0.1, `median of ${RUNS}`),
       row(
         'apply-changed',
         updateMs,

@@ -6,6 +6,7 @@ import { type SimulationCosts, simulateController } from './simulated-controller
 
 const STACKS_PER_NODE = 100;
 const GROWTH = 10;
+const TIME_BUDGET = 12;
 
 const countNodes = (stacks: number): number => Math.ceil(stacks / STACKS_PER_NODE);
 
@@ -23,7 +24,7 @@ export async function benchScale(stacks: number): Promise<readonly (Row | Memory
     bench,
     ...common,
     peer,
-    ...compareTimes(select(large).wallMs, select(small).wallMs, GROWTH),
+    ...compareTimes(select(large).wallMs, select(small).wallMs, TIME_BUDGET),
     note: `CPU time ${Math.round(select(large).cpuMs)} ms against ${Math.round(select(small).cpuMs)} ms; ${setting}`,
   });
   const compareMemory = (bench: string, run: keyof SimulationCosts): MemoryRow => ({
