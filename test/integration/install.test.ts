@@ -30,10 +30,15 @@ function expectWorkingCommand(command: string): void {
 }
 
 describe('npm install', { timeout: 1_800_000 }, () => {
+  let tarball: string;
+  beforeAll(async () => {
+    const output = await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch);
+    tarball = join(scratch, output.trim().split('\n').at(-1)!);
+  }, 1_800_000);
+
   it('installs a tarball packed without node_modules, then upgrades globally from a git URL', async () => {
     const prefix = mkdtempSync(join(scratch, 'global-'));
-    const tarball = (await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch)).trim().split('\n').at(-1)!;
-    for (const source of [join(scratch, tarball), `git+file://${clone}`]) {
+    for (const source of [tarball, `git+file://${clone}`]) {
       await runNpm(
         scratch,
         'install',
@@ -54,10 +59,10 @@ describe('npm install', { timeout: 1_800_000 }, () => {
     }
   });
 
-  it('installs a git URL into a project, which can import the plan engine', async () => {
+  it('installs the tarball into a project, which can import the plan engine', async () => {
     const project = mkdtempSync(join(scratch, 'project-'));
     writeFileSync(join(project, 'package.json'), '{}');
-    await runNpm(project, 'install', ...URL_FLAGS, `git+file://${clone}`);
+    await runNpm(project, 'install', '--ignore-scripts', tarball);
     expectWorkingCommand(join(project, 'node_modules/.bin/windlass'));
     const script = "console.log(Object.keys(await import('windlass/dist/engine/plan.js')).join())";
     const exported = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: project });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { docker, Fleet, until } from '../e2e/fleet.ts';
-import { type Gitea, type GiteaRepository, MERGE_STYLES, type MergeStyle, startGitea } from '../gitea.ts';
+import { type Gitea, type GiteaRepository, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 
 const STACK = 'wlt-pr-shop';
@@ -172,7 +172,8 @@ afterAll(async () => {
   await fleet.dispose();
 });
 
-describe.each(MERGE_STYLES)('merged with %s', (style) => {
+// The signed commit is kept, rewritten or replaced. `policy-pull-request` and `forge-gitea` merge in all five styles.
+describe.each(['merge', 'rebase', 'squash'] as const)('merged with %s', (style) => {
   it('a restore takes three commands and the merge button, runs once and shows its outcome', async () => {
     showLogOnFailure();
     writeOrders(style);
