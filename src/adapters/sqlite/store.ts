@@ -77,7 +77,8 @@ export function openStore(input: StoreInput): StateStore {
     all: database.prepare("SELECT body FROM runs WHERE body ->> 'isCopy' IS NULL ORDER BY seq DESC LIMIT ?"),
     stack: database.prepare('SELECT body FROM runs WHERE stack = ? ORDER BY seq DESC LIMIT ?'),
     outcome: database.prepare('SELECT body FROM runs WHERE outcome = ? ORDER BY seq DESC LIMIT ?'),
-    both: database.prepare('SELECT body FROM runs WHERE stack = ? AND outcome = ? ORDER BY seq DESC LIMIT ?'),
+    // The plus keeps SQLite off the index of outcomes, where it would read the running runs of the whole fleet.
+    both: database.prepare('SELECT body FROM runs WHERE stack = ? AND +outcome = ? ORDER BY seq DESC LIMIT ?'),
   };
   /** The seq of the nth newest run of a stack. */
   const nthRun = 'SELECT seq FROM runs WHERE stack = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2 - 1';
