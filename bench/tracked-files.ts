@@ -66,6 +66,7 @@ export async function benchTrackedFiles(): Promise<readonly Row[]> {
   const timeFirstBackup = (): Timing => {
     const store = join(fleet.dir, 'state/archives');
     for (const folder of readdirSync(store)) rmSync(join(store, folder), { recursive: true });
+    runWindlass(fleet, 'backups', 'accept');
     return timeBackup();
   };
   try {
