@@ -1,5 +1,5 @@
 // Keeps the memory use of a long-running controller low.
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /** How often to check whether a burst of work left the heap oversized. */
@@ -8,6 +8,8 @@ const MAX_RSS_GROWTH = 1.5;
 const BASELINE_DECAY = 0.7;
 /** While the event loop is busier than this, the burst has not ended. */
 const MAX_UTILIZATION = 0.5;
+/** A small young generation promotes short-lived objects. In a heap of this size, collecting them costs more than it saves. */
+const LARGE_HEAP_BYTES = 192 * 1024 * 1024;
 
 /**
  * By default, V8 sizes its heap by the machine's memory and keeps what a burst of work allocated. A controller runs for
@@ -21,6 +23,8 @@ export function keepHeapSmall(): void {
   let baselineBytes = 0;
   let lastCheck = performance.eventLoopUtilization();
   setInterval(async () => {
+    const isLarge = getHeapStatistics().used_heap_size > LARGE_HEAP_BYTES;
+    setFlagsFromString(`--semi-space-growth-factor=${isLarge ? 2 : 1}`);
     const { utilization } = performance.eventLoopUtilization(lastCheck);
     lastCheck = performance.eventLoopUtilization();
     // This collection takes seconds in a large fleet, and discards compiled code that the running work needs.
