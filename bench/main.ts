@@ -1,6 +1,8 @@
 // `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
 //   npm run bench -- [--only NAME] [--stacks N] [--json]
 // Each row states its kind (see rig.ts). Only `command` rows include the start of the program.
+import { execFileSync } from 'node:child_process';
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchCommands } from './commands.ts';
@@ -53,6 +55,12 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   'backup-downtime': () => benchBackupDowntime(),
 };
 
+/** The commands that install a benchmark's missing programs. */
+const SET_UP: Record<string, readonly [string, ...string[]]> = {
+  dashboard: [process.execPath, 'scripts/test-tools.ts', '--browser'],
+  'restic-replica': ['scripts/restic'],
+};
+
 const names = values.only === undefined ? Object.keys(BENCHMARKS) : [values.only];
 if (!names.every((name) => name in BENCHMARKS)) {
   process.stderr.write(`bench: --only must be one of ${Object.keys(BENCHMARKS).join(', ')}\n`);
@@ -60,6 +68,8 @@ if (!names.every((name) => name in BENCHMARKS)) {
 }
 for (const name of names) {
   process.stderr.write(`bench: ${name} …\n`);
+  const [program, ...args] = SET_UP[name] ?? [];
+  if (program) execFileSync(program, args, { cwd: resolve(import.meta.dirname, '..'), stdio: ['ignore', 2, 2] });
   for (const row of await BENCHMARKS[name]!())
     process.stdout.write(`${values.json ? JSON.stringify(row) : formatRow(row)}\n`);
 }
