@@ -4,6 +4,7 @@
 // Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
 import { chmodSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
 import {
   ensureDependencies,
   ensureEngine,
@@ -103,7 +104,16 @@ async function bundle(folder) {
   process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
 }
 
-/** Prints the totals. A test file that failed to load counts as one failure. */
+/** One line for each failure. A test file that failed outside its tests counts as one. */
+function listFailures({ name, status, message, assertionResults }) {
+  const describe = (title, error) =>
+    `${path.relative('.', name)} > ${title}: ${stripVTControlCharacters(error).replace(/\s+/g, ' ').slice(0, 500)}`;
+  const tests = assertionResults.filter((test) => test.status === 'failed');
+  if (status === 'failed' && tests.length === 0) return [describe('the file', message)];
+  return tests.map(({ fullName, failureMessages }) => describe(fullName, failureMessages.join(' ')));
+}
+
+/** Prints the failures and the totals. */
 function printCount(results) {
   let report;
   try {
@@ -112,10 +122,9 @@ function printCount(results) {
     console.log('vitest left no results\n0 passed, 1 failed');
     return 1;
   }
-  const broken = report.testResults.filter(
-    (file) => file.status === 'failed' && !file.assertionResults.some((test) => test.status === 'failed'),
-  ).length;
-  const failed = report.numFailedTests + broken;
+  const failures = report.testResults.flatMap(listFailures);
+  for (const failure of failures) console.log(`failed: ${failure}`);
+  const failed = failures.length;
   const notRun = report.numPendingTests + report.numTodoTests;
   if (notRun > 0) console.log(`${notRun} not run (skipped, todo or left out by a name filter)`);
   console.log(`${report.numPassedTests} passed, ${failed} failed`);
