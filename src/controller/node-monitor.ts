@@ -52,6 +52,7 @@ export class NodeMonitor {
   /** The reason of the event that reported the outage. The outage of an unused `local` node is not reported. */
   #announced: Reason | null = null;
   #hasAnswered: boolean;
+  #failures = 0;
   #isResyncDeferred = false;
   /** Aborted during an outage. */
   #lost = new AbortController();
@@ -175,6 +176,7 @@ export class NodeMonitor {
       return;
     }
     this.#outage = fault;
+    this.#failures++;
     this.#lost.abort();
     const stacks = [...revision.listManagedStacks(node), ...this.#listAwaitingPrune()].filter(owns);
     // Another manager may stand in for the Swarm stacks. The Swarm's monitor notices if none does.
@@ -196,6 +198,17 @@ export class NodeMonitor {
       reporter.emit(FLEET, 'error', reason, deps.redact(message));
     }
     this.#listener.onOutage();
+  }
+
+  /** Take this before an observation, for `isOutdated`. */
+  mark(): number {
+    return this.#failures;
+  }
+
+  /** Whether the node has failed since `mark`, which the observation does not show. Only a new one can tell if it is back. */
+  isOutdated({ engineFault, swarmFault }: Observed, mark: number): boolean {
+    const deniesOutage = (this.#outage !== null && !engineFault) || (this.swarm.hasOutage && !swarmFault);
+    return deniesOutage && this.#failures !== mark;
   }
 
   /** Reports the outage of the engine or of the Swarm that an observation shows, and the end of either. */
@@ -250,6 +263,7 @@ export class NodeMonitor {
     const stacks = [...revision.listManagedStacks(node), ...this.#listPrunable()].filter(
       (name) => owns(name) && this.isUnobserved(name, { swarmFault }),
     );
+    this.#failures++;
     reportStackOutages(this.#scope, stacks, swarmFault);
     this.swarm.report(swarmFault);
     this.#listener.onOutage();

@@ -100,6 +100,7 @@ export class Resync {
     const { snapshot } = revision;
     if (!snapshot) return monitor.health.checkSoon();
     const pass = this.#dispatcher.beginPass(snapshot, trigger);
+    const mark = monitor.mark();
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
     let index: ObservedIndex;
@@ -119,6 +120,7 @@ export class Resync {
       monitor.reportUnobservable(error);
       return;
     }
+    if (monitor.isOutdated(index.observed, mark)) return void this.run(trigger);
     monitor.reportObservation(index.observed);
     monitor.trackExternalContainers(evaluations);
     const { outage } = monitor;

@@ -113,6 +113,7 @@ export class StackReconciler {
     this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
     const wasLocked = isLockedExclusively(deps, name);
+    const mark = monitor.mark();
     const index = await monitor.observeStack(name);
     if (!index) return DONE;
     try {
@@ -123,8 +124,9 @@ export class StackReconciler {
     }
     if (!evaluation) return DONE;
     if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
-    // The observation is stale: a backup had quiesced the stack and has restarted it since.
-    if (wasLocked && !isLockedExclusively(deps, name)) return this.#reconcileSnapshot(name, triggers);
+    // The observation is stale if a backup has restarted the stack since, or if the node has failed.
+    if ((wasLocked && !isLockedExclusively(deps, name)) || monitor.isOutdated(index.observed, mark))
+      return this.#reconcileSnapshot(name, triggers);
     if (evaluation.kind === 'refused' && evaluation.stack === null) {
       if (revision.isRequestStack(name)) return reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
       // The stack was removed from git during its reconcile.

@@ -1,9 +1,11 @@
 // A running controller for the nodes `local`, `attic` and `cellar`, whose engines can refuse calls or let them hang.
+import { vi } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { FLEET } from '../../src/core/state/stack-id.ts';
 import type { LogEntry } from '../../src/core/status/log-entry.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
+import { EffectiveRevisions } from '../../src/operations/reconcile/effective-revision.ts';
 import type { ContainerEngine } from '../../src/ports/container-engine.ts';
 import type { SimWorld } from '../sim/docker/world.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
@@ -38,6 +40,10 @@ export class NodeFleet {
   readonly faults = new Map<string, Fault>();
   #controller: Controller | null = null;
 
+  get controller(): Controller {
+    return this.#controller!;
+  }
+
   #wrap(node: string, engine: ContainerEngine): ContainerEngine {
     const methods = Object.entries(engine).map(([name, call]) => {
       const wrapped = async (...input: unknown[]): Promise<unknown> => {
@@ -69,6 +75,22 @@ export class NodeFleet {
     const controller = this.create();
     await this.sim.run(controller.start());
     return controller;
+  }
+
+  /** The evaluations that `start` causes do not end until the returned function is called. */
+  async pauseEvaluations(start: () => unknown): Promise<() => void> {
+    const paused = Promise.withResolvers<void>();
+    const { evaluate } = EffectiveRevisions.prototype;
+    using spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate');
+    spy.mockImplementation(async function (this: EffectiveRevisions, ...input) {
+      const evaluations = await evaluate.apply(this, input);
+      await paused.promise;
+      return evaluations;
+    });
+    start();
+    while (spy.mock.calls.length === 0) await this.wait(250);
+    await this.wait(1_000);
+    return paused.resolve;
   }
 
   async stop(): Promise<void> {

@@ -79,6 +79,29 @@ describe.each(Object.entries(OUTAGES))('a node that %s', (_, setDown) => {
     ]);
   });
 
+  it.each(['resync', 'reconcile'])('is not reported as well by a %s that observed it before', async (work) => {
+    const controller = await fleet.start();
+    await fleet.until(ALL_READY);
+    await fleet.wait(30_000);
+    const { engine } = fleet.worlds.attic;
+    const resume = await fleet.pauseEvaluations(() => {
+      if (work === 'resync') return controller.resync('schedule');
+      for (const container of engine.containers.values()) {
+        engine.pause(container);
+        engine.unpause(container);
+      }
+    });
+    setDown(true);
+    await fleet.until({ 'blog@attic': UNKNOWN });
+    resume();
+    await fleet.wait(100);
+    expect(fleet.readState('blog@attic')).toBe(UNKNOWN);
+    await fleet.wait(PROMPT_MS);
+    expect(fleet.listFleetEvents()).toEqual([expect.stringMatching(/^EngineUnreachable .*attic/)]);
+    setDown(false);
+    await fleet.until(ALL_READY);
+  });
+
   it('fails a single pass, which still deploys to the others', async () => {
     setDown(true);
     const problems = await fleet.sim.run(fleet.create().runOnce());

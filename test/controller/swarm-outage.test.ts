@@ -105,6 +105,20 @@ describe.each([
   });
 });
 
+it('does not take an observation from before the loss of the quorum for its return', async () => {
+  const fleet = await startMixedFleet();
+  await fleet.wait(30_000);
+  const resume = await fleet.pauseEvaluations(() => fleet.controller.resync('schedule'));
+  // The resync is busy, so it takes a deploy to notice the loss.
+  fleet.push(declare('shop', SWARM, compose('web:2')));
+  while (listSwarmChanges(fleet).length === 0) await fleet.wait(100);
+  fleet.sim.world.swarm.condition = 'no-quorum';
+  await fleet.until({ old: UNKNOWN });
+  resume();
+  await fleet.wait(10_000);
+  expect(listReasons(fleet)).toEqual(['EngineUnreachable']);
+});
+
 it('rolls nothing back when the quorum is lost during a deploy', async () => {
   const fleet = await startMixedFleet();
   fleet.push(declare('shop', `${SWARM}\nonFailure: rollback`, compose('web:2')));
