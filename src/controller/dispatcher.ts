@@ -78,7 +78,8 @@ export class Dispatcher {
     if (evaluation.kind === 'evaluated') {
       const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
       // Only a reconcile evaluates the restored revision, which may have drifted.
-      const hold = revision.findHold(revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack, restoring);
+      const declared = revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack;
+      const hold = declared === evaluation.stack ? facts.hold : revision.findHold(declared, restoring);
       if ((hold && isRestoredHold(hold)) || (facts.needsWork && !facts.hold)) return true;
       reporter.updateStatus(name, evaluation, getIdleOutcome(facts));
       return false;

@@ -9,8 +9,12 @@ type Deps = Pick<Dependencies, 'state'>;
 export const readHealthRecord = ({ state }: Deps, stack: string): HealthRecord => state.stack.health.get(stack) ?? {};
 
 /** An undefined field is deleted, and so is a record without fields. It writes only if something changes. */
-export function updateHealthRecord(deps: Deps, stack: string, change: HealthRecord): void {
-  const before = readHealthRecord(deps, stack);
+export function updateHealthRecord(
+  deps: Deps,
+  stack: string,
+  change: HealthRecord,
+  before: HealthRecord = readHealthRecord(deps, stack),
+): void {
   const after = JSON.stringify({ ...before, ...change });
   if (after === JSON.stringify(before)) return;
   if (after === '{}') deps.state.stack.health.delete(stack);

@@ -34,19 +34,18 @@ export function getJudgements({ state }: Pick<Dependencies, 'state'>, node: stri
 }
 
 /**
- * Returns null if the stack has no applied version, or if the observation does not cover it. `stopGraceMs` is the stack's
- * `healStoppedAfter` at the newest commit, if that is known.
+ * Returns null if the observation does not cover the stack. `stopGraceMs` is its `healStoppedAfter` at the newest commit,
+ * if that is known.
  */
 export function assessRunningStack(
   deps: Dependencies,
-  stack: string,
+  applied: Applied,
   index: ObservedIndex,
   stopGraceMs?: number,
 ): HealthSummary | null {
-  const applied = deps.store.applied(stack);
+  const { stack } = applied;
   const { observed } = index;
-  if (!applied || findObservationFault(observed, applied) || (applied.runtime === 'swarm' && !observed.swarm))
-    return null;
+  if (findObservationFault(observed, applied) || (applied.runtime === 'swarm' && !observed.swarm)) return null;
   const known = getJudgements(deps, getNodeName(stack));
   const last = known.get(stack);
   // An evaluation can take long, and must not bring back what a later observation has ended.
@@ -57,7 +56,7 @@ export function assessRunningStack(
   const { record, isProvisional, ...verdict } = judge(deps, applied, index, { ...stored, ...grace });
   // The error of a Swarm task may quote its command.
   const health = { ...verdict.health, detail: deps.redact(verdict.health.detail) };
-  updateHealthRecord(deps, stack, record);
+  updateHealthRecord(deps, stack, record, stored);
   const owesEvent = record.outage ? !record.outage.hasLasted : record.hasEvent === true && health.state === 'healthy';
   known.set(stack, { health, atMs: observed.atMs, isProvisional: isProvisional || owesEvent });
   return health;
@@ -97,11 +96,13 @@ export function updateHealth(
   stopGraceMs?: number,
 ): HealthSummary | null {
   const { store, clock } = deps;
-  const health = assessRunningStack(deps, stack, index, stopGraceMs);
+  const applied = store.applied(stack);
+  if (!applied) return null;
+  const health = assessRunningStack(deps, applied, index, stopGraceMs);
   const previous = store.conditions(stack);
   const before = previous.find(({ type }) => type === 'Healthy');
   if (!health || !before) return health;
-  const revision = store.applied(stack)?.revision ?? '';
+  const { revision } = applied;
   const after = buildCondition({ previous, nowMs: clock.nowMs() }, 'Healthy', describeHealth(health), revision);
   if (after.sinceMs !== before.sinceMs || after.reason !== before.reason || after.message !== before.message)
     store.putConditions(stack, previous.with(previous.indexOf(before), after));

@@ -1,5 +1,6 @@
 // Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
 
+import type { Applied } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
@@ -48,18 +49,19 @@ export function updateStackStatus(
   if (evaluated) storeStorageUpdate(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
+  const applied = store.applied(stack);
   const status = computeStatus({
     nowMs,
     previous: store.conditions(stack),
     revision,
-    appliedRevision: store.applied(stack)?.revision ?? '',
+    appliedRevision: applied?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     lostData: describeUnplanned(stack, deps.state.stack.storage.get(stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
     heal: result.heal,
-    health: evaluated && readHealth(deps, evaluated, result.newest),
+    health: evaluated && readHealth(deps, evaluated, applied, result.newest),
     ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
     failures: result.failures,
     recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
@@ -72,12 +74,17 @@ export function updateStackStatus(
   };
 }
 
-function readHealth(deps: Dependencies, evaluated: EvaluatedStack, newest: string): HealthSummary | null {
-  const { name, stack, snapshot, index } = evaluated;
-  if (!deps.store.applied(name)) return summarizeHealth(evaluated.health);
+function readHealth(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  applied: Applied | null,
+  newest: string,
+): HealthSummary | null {
+  const { stack, snapshot, index } = evaluated;
+  if (!applied) return summarizeHealth(evaluated.health);
   return assessRunningStack(
     deps,
-    name,
+    applied,
     index,
     snapshot.revision.commit === newest ? stack.healStoppedAfterMs : undefined,
   );
