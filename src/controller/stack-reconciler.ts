@@ -6,7 +6,7 @@ import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
-import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { findRollbackRequester, recordAutomaticRollback } from '../operations/deploy/rollback.ts';
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
@@ -291,7 +291,7 @@ export class StackReconciler {
           ctx,
           stacks: [evaluated],
           layers: [[name]],
-          trigger,
+          trigger: findRollbackRequester(deps.state, evaluated) ?? trigger,
           stop,
           signal: abort,
           worker: this.#slots,

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { FLEET } from '../../src/core/state/stack-id.ts';
+import { recordManualRollback } from '../../src/operations/deploy/rollback.ts';
 import { compose, declare, NodeFleet, READY, UNKNOWN } from './node-fleet.ts';
 
 /** A deploy takes about 3 s of simulated time, and an outage is noticed after 10 s at the earliest. */
@@ -30,6 +31,25 @@ it('keeps a removed stack whose last commit only set `prune: false`', async () =
   await fleet.wait(30_000);
   expect(['blog@attic', 'wiki'].map((stack) => fleet.sim.deps.store.applied(stack)?.prune)).toEqual([false, false]);
   expect([fleet.listProjects('attic'), fleet.listProjects('local')]).toEqual([['blog'], ['wiki']]);
+});
+
+it('names who asked for a rollback that a resync starts, but not in the heal after it', async () => {
+  const { sim } = fleet;
+  const controller = await fleet.start();
+  await fleet.until(ALL_READY);
+  fleet.push({ 'stacks/wiki/compose.yaml': compose('web:2') });
+  await fleet.until(ALL_READY);
+  const newest = await sim.ctx.reader.read(await sim.source.fetch());
+  await sim.run(recordManualRollback(sim.ctx, 'wiki', newest, undefined, 'api:anna'));
+  await sim.run(controller.resync('schedule'));
+  await fleet.wait(30_000);
+  const { engine } = fleet.worlds.local;
+  for (const container of [...engine.containers.values()]) engine.remove(container);
+  await fleet.wait(30_000);
+  expect(sim.deps.store.runs({ stack: 'wiki', limit: 2 })).toMatchObject([
+    { operation: 'heal', trigger: expect.not.stringContaining('anna') },
+    { operation: 'rollback', trigger: 'api:anna' },
+  ]);
 });
 
 it('deploys and heals each stack on its own node', async () => {

@@ -34,7 +34,7 @@ export async function rollBackStack(
   onPreview(plan);
   await confirm();
   const { newest } = await revalidateRollback(ctx, input, plan.digest);
-  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id);
+  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id, call.trigger);
   if (await notifyController(ctx, stack, false, call.trigger))
     return { result: { stack, to, by: 'controller' }, details: null };
   const view = await createPlan(ctx, [stack], { followsLocalTags: false });

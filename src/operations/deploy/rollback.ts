@@ -98,6 +98,16 @@ export async function findRollbackImages(
     : undefined;
 }
 
+/** Returns who asked for the rollback that this deploy carries out. A retry or a resync may start it before their trigger arrives. */
+export function findRollbackRequester(
+  state: State,
+  { name, rolledBackFrom, applied, attempt, diff }: EvaluatedStack,
+): string | undefined {
+  const request = rolledBackFrom && state.stack.rollbacks.get(name)?.request;
+  const isHeal = diff.situation === 'drift' && (attempt?.operation ?? 'heal') === 'heal';
+  return request && !isHeal && (applied?.atMs ?? 0) <= request.atMs ? request.trigger : undefined;
+}
+
 /** Call this when the images of a rollback are deployed. The list of rejected images keeps the newer ones away. */
 export function finishImageRollback(state: State, stack: string): void {
   const record = state.stack.rollbacks.get(stack);
@@ -164,6 +174,7 @@ export async function recordManualRollback(
   stack: string,
   snapshot: FleetSnapshot,
   to: string | undefined,
+  trigger?: string,
 ): Promise<{ readonly from: string; readonly to: string }> {
   const { state, source } = ctx.deps;
   const spec = snapshot.fleet.stacks.get(stack);
@@ -191,6 +202,7 @@ export async function recordManualRollback(
     instead: commit,
     reason: 'manual rollback',
     ...(hold ? { heldSinceMs: hold.sinceMs } : {}),
+    ...(trigger ? { request: { trigger, atMs: ctx.deps.clock.nowMs() } } : {}),
     ...(earlier ? { images: earlier.images } : {}),
     ...(earlier?.digest === desired.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });

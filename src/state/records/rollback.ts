@@ -16,4 +16,6 @@ export interface RollbackRecord {
   readonly isImageOnly?: true;
   /** The start of the hold that postponed the rollback. The `resume` that lifts that hold keeps the rollback. */
   readonly heldSinceMs?: number;
+  /** Who asked for it, and when. */
+  readonly request?: { readonly trigger: string; readonly atMs: number };
 }
