@@ -103,7 +103,8 @@ it('converges a second commit before the resync of the first has ended', async (
   let second = '';
   store.putConditions = (name, conditions) => {
     putConditions(name, conditions);
-    if (name !== 'idle-0' || second !== '') return;
+    // A resync from the start may still be reporting the old commit.
+    if (name !== 'idle-0' || second !== '' || readReady(name)?.revision === before) return;
     second = sim.source.push({ [composeFile('wiki')]: compose(2) });
     void controller.refresh('push');
   };
