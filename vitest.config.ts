@@ -34,6 +34,7 @@ const projects = {
   'slow-e2e': { ...onEngine, ...slow },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
+  release: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
   // A history waits for about half of its time.
   histories: { ...onEngine, maxWorkers: 1, maxConcurrency: Number(process.env['WINDLASS_HISTORIES_AT_ONCE']) || 4, sequence: { groupOrder: 3 } },
 };

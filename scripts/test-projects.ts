@@ -1,9 +1,21 @@
 // Assigns every test file to exactly one Vitest project. The start of a project's name gives its suite: `slow` for
-// `npm run test:slow`, likewise `integration` and `histories`, and anything else for `npm test`.
+// `npm run test:slow`, likewise `integration`, `histories` and `release`, and anything else for `npm test`.
+// The release suite also runs the other suites' files that have a sweep.
 import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { IS_FULL_SWEEP } from '../test/sweep.ts';
 
-type Project = 'unit' | 'isolated' | 'vite' | 'e2e' | 'slow' | 'slow-vite' | 'slow-e2e' | 'integration' | 'histories';
+type Project =
+  | 'unit'
+  | 'isolated'
+  | 'vite'
+  | 'e2e'
+  | 'slow'
+  | 'slow-vite'
+  | 'slow-e2e'
+  | 'integration'
+  | 'histories'
+  | 'release';
 
 const ROOT = resolve(import.meta.dirname, '..');
 
@@ -22,7 +34,11 @@ const NEEDS_VITE: readonly RegExp[] = [
 /** The file starts git hundreds of times, which takes several times as long from a process that has grown large. */
 const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
 
+const isForRelease = (file: string): boolean =>
+  file.startsWith('test/release/') || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
+
 function selectProject(file: string): Project {
+  if (file.startsWith('test/release/')) return 'release';
   if (file.startsWith('test/integration/')) return 'integration';
   if (file.startsWith('test/histories/')) return 'histories';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
@@ -39,5 +55,5 @@ export function listTestFiles(): Map<Project, string[]> {
   );
   const missing = MAIN_PATHS.filter((file) => !files.includes(file));
   if (missing.length > 0) throw new Error(`MAIN_PATHS names files that do not exist: ${missing.join(', ')}`);
-  return Map.groupBy(files, selectProject);
+  return Map.groupBy(IS_FULL_SWEEP ? files.filter(isForRelease) : files, selectProject);
 }

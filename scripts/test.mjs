@@ -1,4 +1,4 @@
-// Runs a test suite after its set-up: `npm test`, or with --slow, --integration or --histories that suite.
+// Runs a test suite after its set-up: `npm test`, or with --slow, --integration, --histories or --release that suite.
 // Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
 // Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
@@ -16,7 +16,7 @@ import {
   scratchFolder,
 } from './set-up.mjs';
 
-const OTHER_SUITES = ['slow', 'integration', 'histories'];
+const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
 
 const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
 const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
@@ -25,6 +25,8 @@ const withValue = /^(-t|--testNamePattern|--reporter|--outputFile|--testTimeout|
 const hasSelection = cliArgs.some(
   (arg, index) => arg.startsWith('--project') || (!arg.startsWith('-') && !withValue.test(cliArgs[index - 1] ?? '')),
 );
+
+if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
 
 await main(async () => {
   // A whole suite needs the engine, whose install does not have to wait for npm's.
@@ -65,7 +67,8 @@ async function selectFiles(folder) {
   if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
   const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
   const files = JSON.parse(readFileSync(list, 'utf8')).filter(
-    (file) => (suite === 'main' && hasSelection) || getSuite(file) === suite,
+    // For a full sweep, Vitest lists only the files of the release suite.
+    (file) => suite === 'release' || (suite === 'main' && hasSelection) || getSuite(file) === suite,
   );
   if (files.length === 0) throw new SetUpError(`no test file matches: ${process.argv.slice(2).join(' ')}`, 1);
   return files;
@@ -76,7 +79,8 @@ async function setUp(files, engine) {
   await engine;
   const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
   await run('node', ['scripts/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
-  if (!engine && files.some(({ projectName }) => /e2e|integration|histories/.test(projectName))) await setUpEngine();
+  if (!engine && files.some(({ projectName }) => /e2e|integration|histories|release/.test(projectName)))
+    await setUpEngine();
 }
 
 /** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */

@@ -5,7 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Approximate durations in a full run, for the files that take about 20 seconds or more. */
 const SECONDS: Readonly<Record<string, number>> = {
-  'integration/install': 750,
+  'release/install': 750,
   'integration/storage-table': 540,
   'integration/dashboard': 383,
   'integration/gitea-recovery': 371,

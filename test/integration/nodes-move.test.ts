@@ -1,18 +1,19 @@
 // Moves PostgreSQL under write load from an SSH node to a TLS node on a signed request, with and without failures.
-// WINDLASS_MOVE_POINTS=all kills the controller and cuts the link at each of the ten points.
+// The full sweep kills the controller and cuts the link at each of the ten points.
 import { resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { MOVE_POINTS, type MovePointName } from '../hosts/move-points.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-nmove';
 const IMAGE = 'windlass-test/postgres:15';
 const REQUEST = 'relocate';
-const ALL_POINTS = process.env['WINDLASS_MOVE_POINTS'] === 'all' ? (Object.keys(MOVE_POINTS) as MovePointName[]) : null;
-const KILL_POINTS = ALL_POINTS ?? (['source-stop', 'target-ready'] as const);
-const CUT_POINTS = ALL_POINTS ?? (['target-ready'] as const);
+const ALL_POINTS = Object.keys(MOVE_POINTS) as MovePointName[];
+const KILL_POINTS = sweep(ALL_POINTS, ['source-stop']);
+const CUT_POINTS = sweep(ALL_POINTS, ['target-ready']);
 const PAUSE_HOOK = resolve(import.meta.dirname, '../hosts/pause-at-move-point.ts');
 const TEST_MS = 480_000;
 

@@ -1,0 +1,14 @@
+// Lets one test file run a sample of its cases in CI, and all of them in `npm run test:release`.
+// Import it in the test file itself: that is how scripts/test-projects.ts finds the files with a sweep.
+
+export const IS_FULL_SWEEP = process.env['WINDLASS_SWEEP'] === 'full';
+
+/** Returns all `cases` in a full sweep, and otherwise those that `sample` lists or accepts. */
+export function sweep<const Case>(
+  cases: readonly Case[],
+  sample: readonly NoInfer<Case>[] | ((item: Case, index: number) => boolean),
+): readonly Case[] {
+  const sampled = cases.filter(typeof sample === 'function' ? sample : (item) => sample.includes(item));
+  if (sampled.length === 0) throw new Error('the sample has none of the cases, so CI would test nothing');
+  return IS_FULL_SWEEP ? cases : sampled;
+}
