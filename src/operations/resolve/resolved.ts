@@ -1,4 +1,5 @@
 // The result of resolving a stack: its desired state, its secrets and its Compose model.
+import type { ComposeProject } from '../../core/compose/project.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
@@ -28,4 +29,6 @@ export interface Resolved {
   readonly baselineText?: string;
   /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
   modelText(signal?: AbortSignal): Promise<string>;
+  /** The same model, parsed. Like `modelText`, it can cost a call of Compose, which a plan without changes must avoid. */
+  project(signal?: AbortSignal): Promise<ComposeProject>;
 }

@@ -1,6 +1,7 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
 import { Semaphore, sharePending } from '../../core/async/concurrency.ts';
+import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -36,6 +37,7 @@ export class Resolver {
   readonly #deps: Dependencies;
   readonly #cache: ResolveCache;
   readonly #slots = new Semaphore(MAX_PARALLEL_RESOLVES);
+  readonly #projects = new WeakMap<Model, ComposeProject>();
   #composeVersion = '';
   // All stacks of a plan start to resolve at once, and each would ask the same.
   readonly #checkEngine = sharePending(() => this.#deps.engine.info());
@@ -122,6 +124,7 @@ export class Resolver {
         };
       },
       modelText: async (signal) => (await loadModel(signal)).text,
+      project: async (signal) => this.#parse(await loadModel(signal)),
     };
   }
 
@@ -142,6 +145,12 @@ export class Resolver {
     if (errors.length > 0) throw new InvalidStack(errors);
     await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
     return { desired: result.desired, model };
+  }
+
+  #parse(model: Model): ComposeProject {
+    const project = this.#projects.get(model) ?? parseProject(model.text);
+    this.#projects.set(model, project);
+    return project;
   }
 
   #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
