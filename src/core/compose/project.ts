@@ -169,6 +169,6 @@ export interface VolumesFrom {
 
 export const listVolumesFrom = (service: ComposeService): readonly VolumesFrom[] =>
   (service.volumes_from ?? []).map((entry) => {
-    const [name = '', mode] = entry.replace(/^container:/, '').split(':');
+    const [name = '', mode] = entry.replace(/^(?:container|service):/, '').split(':');
     return { kind: entry.startsWith('container:') ? 'container' : 'service', name, readOnly: mode === 'ro' };
   });

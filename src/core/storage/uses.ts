@@ -1,6 +1,6 @@
 // Lists the storage that services use: now, as the engine shows it, and after a deploy, as the resolved model declares it.
 // Memory, sockets and devices are no storage.
-import { resolve } from 'node:path';
+import { type ComposeProject, listMounts, listVolumesFrom, type ServiceMount } from '../compose/project.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { getHostname } from '../swarm/constraints.ts';
@@ -119,30 +119,6 @@ export function listTaskUses(swarm: ObservedSwarm, project: string, node: string
   });
 }
 
-interface ModelMount {
-  readonly type?: string;
-  readonly source?: string;
-  readonly target?: string;
-  readonly read_only?: boolean;
-  readonly volume?: { readonly subpath?: string } | null;
-}
-
-interface ModelService {
-  readonly volumes?: readonly ModelMount[] | null;
-  readonly volumes_from?: readonly string[] | null;
-  readonly secrets?: readonly ModelMount[] | null;
-  readonly configs?: readonly ModelMount[] | null;
-  readonly tmpfs?: readonly string[] | string | null;
-}
-
-interface ComposeModel {
-  readonly name?: string;
-  readonly services?: Readonly<Record<string, ModelService | null>>;
-  readonly volumes?: Readonly<
-    Record<string, { name?: string; external?: boolean; driver?: string; driver_opts?: Options } | null>
-  >;
-}
-
 export interface ModelContext {
   readonly node: string;
   /** The node's engine. It knows the options of external volumes, and the containers in `volumes_from`. */
@@ -155,48 +131,38 @@ export interface ModelContext {
   readonly listSwarmNodes?: (service: string) => readonly string[];
 }
 
-/** `text` is the resolved model, as `Resolved.modelText` returns it. */
-export function listModelUses(text: string, context: ModelContext): readonly Use[] {
-  const model = JSON.parse(text.replaceAll('$$', () => '$')) as ComposeModel;
+export function listModelUses(project: ComposeProject, context: ModelContext): readonly Use[] {
   const listUses = (service: string, path: readonly string[]): readonly Use[] => {
-    const definition = model.services?.[service];
+    const definition = project.services[service];
     if (!definition || path.includes(service)) return [];
-    const mounts = definition.volumes ?? [];
-    const own = mounts.flatMap((mount) => listDeclaredUses(model, service, mount, context));
+    const mounts = listMounts(project, service);
+    const own = mounts.flatMap((mount) => listDeclaredUses(mount, context));
     const taken = new Set([
-      ...mounts.map(({ target = '' }) => cleanPath(target)),
+      ...mounts.map(({ target }) => cleanPath(target)),
       ...[definition.tmpfs ?? []].flat().map((entry) => cleanPath(entry.split(':')[0] ?? '')),
     ]);
     // The service's own mounts win over shared ones, and a later provider over an earlier one.
-    const shared = (definition.volumes_from ?? []).toReversed().flatMap((entry) => {
-      const [name = '', mode] = entry.replace(/^(container|service):/, '').split(':');
-      const provided = entry.startsWith('container:')
-        ? listProviderUses(name, service, context)
-        : listUses(name, [...path, service]);
-      const visible = provided.filter(({ target }) => !taken.has(target));
-      for (const { target } of visible) taken.add(target);
-      return visible.map(({ target, location, isWritable }) => ({
-        service,
-        target,
-        location,
-        isWritable: isWritable && mode !== 'ro',
-      }));
-    });
+    const shared = listVolumesFrom(definition)
+      .toReversed()
+      .flatMap(({ kind, name, readOnly }) => {
+        const provided =
+          kind === 'container' ? listProviderUses(name, service, context) : listUses(name, [...path, service]);
+        const visible = provided.filter(({ target }) => !taken.has(target));
+        for (const { target } of visible) taken.add(target);
+        return visible.map(({ target, location, isWritable }) => ({
+          service,
+          target,
+          location,
+          isWritable: isWritable && !readOnly,
+        }));
+      });
     const imageVolumes = context.listImageVolumes?.(service)?.map(cleanPath);
     const fromImage = listInherited(service, context).filter(
       ({ target, location }) => !taken.has(target) && (imageVolumes?.includes(target) ?? isAnonymous(location)),
     );
     return [...own, ...shared, ...fromImage];
   };
-  return Object.keys(model.services ?? {}).flatMap((service) => listUses(service, []));
-}
-
-/** The paths at which a service gets its secrets and configs. A container shows them as read-only bind mounts. */
-export function listFileTargets(text: string, service: string): readonly string[] {
-  const { secrets, configs } = (JSON.parse(text) as ComposeModel).services?.[service] ?? {};
-  const place = (folder: string, files: readonly ModelMount[] | null = null): readonly string[] =>
-    (files ?? []).map(({ source = '', target }) => resolve(folder, target || source));
-  return [...place('/run/secrets', secrets), ...place('/', configs)];
+  return Object.keys(project.services).flatMap((service) => listUses(service, []));
 }
 
 const listInherited = (service: string, { inherited = [] }: ModelContext): readonly Use[] =>
@@ -209,19 +175,17 @@ function listProviderUses(name: string, service: string, context: ModelContext):
   return index && provider ? listContainerUses([provider], index, { node }) : listInherited(service, context);
 }
 
-function listDeclaredUses(model: ComposeModel, service: string, mount: ModelMount, context: ModelContext): Use[] {
-  const { type = '', source = '' } = mount;
+function listDeclaredUses(mount: ServiceMount, context: ModelContext): Use[] {
+  const { service, type, source, named } = mount;
   const { node, index } = context;
-  const target = cleanPath(mount.target ?? '');
-  const isVolume = type === 'volume';
+  const target = cleanPath(mount.target);
   // Compose gives a mount without a source whatever the old container had at its target.
   const inherited = listInherited(service, context).filter((use) => use.target === target);
-  if (isVolume && source === '' && inherited.length > 0) return inherited;
-  const volume = isVolume ? model.volumes?.[source] : undefined;
-  const name = isVolume && source !== '' ? (volume?.name ?? `${model.name}_${source}`) : source;
+  if (type === 'volume' && source === '' && inherited.length > 0) return inherited;
+  const name = named?.name ?? source;
   // Docker ignores the declared options of a volume that exists.
   const exists = index !== undefined && !context.listSwarmNodes && index.volumes.has(name);
-  const backing = exists ? getObservedBacking(index, name) : readBacking(volume?.driver, volume?.driver_opts);
+  const backing = exists ? getObservedBacking(index, name) : readBacking(named?.driver, named?.driver_opts);
   const swarmNodes = context.listSwarmNodes?.(service) ?? [];
   const hosts = swarmNodes.length > 0 ? swarmNodes.map((swarmNode) => ({ node, swarmNode })) : [{ node }];
   return hosts

@@ -1,5 +1,6 @@
 // Resolves stacks for a preview: secrets and host files stay closed, and the result can still be compared with the live
 // containers.
+import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { listChangedFiles } from '../../core/plan/changed-files.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
@@ -95,7 +96,11 @@ export class PreviewResolver extends Resolver {
         reference && { ...reference, revision: reference.baseline, hasChanged },
       ),
     });
-    return { ...proposed.resolved, desired, ...(isRebased ? { baselineText: reference.baseline.modelText } : {}) };
+    return {
+      ...proposed.resolved,
+      desired,
+      ...(isRebased ? { baseline: parseProject(reference.baseline.modelText) } : {}),
+    };
   }
 
   /** The tracked branch comes first. It differs from what is deployed while a stack is held, restored or failing. */

@@ -62,7 +62,7 @@ async function listLostStorage(
   const findings = await inspectFindings({
     stack: former.stack,
     before: [...observed, ...absent],
-    after: listModelUses(await resolved.modelText(), { node: getNodeName(name), index }),
+    after: listModelUses(await resolved.project(), { node: getNodeName(name), index }),
     locate: createLocator(deps, index),
     isRelevant,
   });

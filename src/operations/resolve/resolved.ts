@@ -26,7 +26,7 @@ export interface Resolved {
   /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */
   readonly unpinned?: Resolved;
   /** Set by a preview whose model has placeholders: the model of an earlier revision with the same ones. */
-  readonly baselineText?: string;
+  readonly baseline?: ComposeProject;
   /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
   modelText(signal?: AbortSignal): Promise<string>;
   /** The same model, parsed. Like `modelText`, it can cost a call of Compose, which a plan without changes must avoid. */

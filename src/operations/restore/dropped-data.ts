@@ -35,7 +35,7 @@ export async function nameDroppedData(journal: RestoreJournal, evaluated: Evalua
   const { deps } = ctx;
   const { index, resolved } = evaluated;
   if (!record.liveUses) return;
-  const declared = listModelUses(await resolved.modelText(), { node: ctx.node.name, index });
+  const declared = listModelUses(await resolved.project(), { node: ctx.node.name, index });
   const findings = await checkStorage({
     stack: plan.target,
     before: record.liveUses,

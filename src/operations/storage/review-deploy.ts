@@ -1,6 +1,8 @@
 // Finds what a deploy or heal will do to a stack's storage. It only reads, and makes no call unless a container that has
 // storage is replaced or missing.
+
 import { join } from 'node:path';
+import type { ComposeProject } from '../../core/compose/project.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { rebaseUses } from '../../core/preview/rebase-uses.ts';
@@ -84,9 +86,9 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   const inherited = desired.swarm
     ? []
     : [...observed.filter((use) => !isRemoved(use)), ...listReattachable(desired, index, absent)];
-  const text = await resolved.modelText();
-  const predicted = await predictUses(deps, evaluated, text, inherited);
-  const baseline = resolved.baselineText && (await predictUses(deps, evaluated, resolved.baselineText, inherited));
+  const project = await resolved.project();
+  const predicted = await predictUses(deps, evaluated, project, inherited);
+  const baseline = resolved.baseline && (await predictUses(deps, evaluated, resolved.baseline, inherited));
   const after = [...staying, ...(baseline ? rebaseUses(uses, baseline, predicted) : predicted)];
   const before = [...uses, ...listCoveredUses(observed, after)];
   if (compareStorage(before, after).length === 0) return { uses, findings: [] };
@@ -94,7 +96,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   const isRelevant = (finding: Finding): boolean => {
     const { use, replacement } = finding;
     if (use.isWritable) return true;
-    if (isTakenOver(deps, evaluated, finding)) return needsMount(deps, evaluated, finding, text);
+    if (isTakenOver(deps, evaluated, finding)) return needsMount(deps, evaluated, finding, project);
     if (isVolume(use.location))
       return replacement !== null && index.volumes.get(use.location.name)?.project === desired.project;
     return hasFolderMoved && isInOverlay(evaluated, use);
@@ -133,7 +135,7 @@ function listRecordedUses({ state }: Dependencies, { name, applied, index }: Eva
 async function predictUses(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  text: string,
+  project: ComposeProject,
   inherited: readonly Use[],
 ): Promise<readonly Use[]> {
   const { name, index, resolved } = evaluated;
@@ -145,9 +147,9 @@ async function predictUses(
       specs
         .filter(({ key }) => key === service)
         .flatMap(({ spec }) => listEligibleNodes(swarm?.nodes ?? [], listConstraints(spec)).map(getHostname));
-    return listModelUses(text, { node, listSwarmNodes });
+    return listModelUses(project, { node, listSwarmNodes });
   }
-  const declared = listModelUses(text, { node, index, inherited, listImageVolumes: () => [] });
+  const declared = listModelUses(project, { node, index, inherited, listImageVolumes: () => [] });
   const undeclared = inherited.filter(
     (use) => !declared.some(({ service, target }) => service === use.service && target === use.target),
   );
@@ -155,7 +157,7 @@ async function predictUses(
   const volumes = new Map<string, readonly string[] | undefined>();
   for (const service of new Set(undeclared.map(({ service }) => service)))
     volumes.set(service, await readImageVolumes(deps, evaluated, service));
-  return listModelUses(text, { node, index, inherited, listImageVolumes: (service) => volumes.get(service) });
+  return listModelUses(project, { node, index, inherited, listImageVolumes: (service) => volumes.get(service) });
 }
 
 /** An image that is not pulled yet is unknown. The deploy looks again before it replaces a container. */

@@ -1,12 +1,13 @@
 // Judges the mounts of containers that Windlass did not create, or has no record of. Nobody asked for other storage, so a
 // takeover is refused if it would lose any.
+
 import { join, relative } from 'node:path';
+import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Finding } from '../../core/storage/compare-storage.ts';
 import { formatLocation, getHostPath } from '../../core/storage/location.ts';
-import { listFileTargets } from '../../core/storage/uses.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findCheckoutRoot, trackedBelow } from '../overlay/paths.ts';
@@ -53,14 +54,19 @@ export function isTakenOver(deps: Dependencies, evaluated: EvaluatedStack, findi
 }
 
 /** Whether a read-only mount matters. Windlass supplies secrets, configs and decrypted files from other places. */
-export function needsMount(deps: Dependencies, evaluated: EvaluatedStack, finding: Finding, model: string): boolean {
+export function needsMount(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  finding: Finding,
+  project: ComposeProject,
+): boolean {
   const { use, replacement } = finding;
   const { swarm, decrypted = [] } = evaluated.resolved.desired;
   if (use.location.kind === 'volume') return true;
   if (swarm || isWithin(use.location.path, getTreeDir(deps.settings.stateDir, evaluated.name))) return false;
   const to = replacement && getHostPath(replacement.location);
   if (to !== null && decrypted.some(({ path }) => isWithin(path, to))) return false;
-  return !listFileTargets(model, use.service).includes(use.target);
+  return !listServiceFiles(project, use.service).some(({ path }) => path === use.target);
 }
 
 /** The files in an old checkout that come from git are no data. */

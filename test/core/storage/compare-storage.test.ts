@@ -1,5 +1,7 @@
 // The storage comparison, from a resolved model and observed containers to findings.
+
 import { describe, expect, it } from 'vitest';
+import { parseProject } from '../../../src/core/compose/project.ts';
 import { compareStorage } from '../../../src/core/storage/compare-storage.ts';
 import { formatLocation, type Location, readBacking } from '../../../src/core/storage/location.ts';
 import { listModelUses, type ModelContext, type Use } from '../../../src/core/storage/uses.ts';
@@ -81,7 +83,7 @@ describe('compareStorage', () => {
 
 describe('listModelUses', () => {
   const list = (services: object, context: Partial<ModelContext> = {}, volumes = {}) =>
-    listModelUses(JSON.stringify({ name: 'p', services, volumes }), { node: 'local', ...context }).map(
+    listModelUses(parseProject(JSON.stringify({ name: 'p', services, volumes })), { node: 'local', ...context }).map(
       ({ service, target, location, isWritable }) =>
         `${service}:${target} ${formatLocation(location)}${isWritable ? '' : ' ro'}`,
     );

@@ -1,8 +1,10 @@
 // Works out what a move or clone does with each mount of its source. Approvers read the result, and the request waits
 // on its obstacles. It changes nothing.
+
 import { dirname, join } from 'node:path';
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { parseProject } from '../../../core/compose/project.ts';
 import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { formatSourceGlob, matchesAnyGlob } from '../../../core/spec/backup-selection.ts';
@@ -245,7 +247,7 @@ async function checkUncarried(survey: Survey, route: Route, carried: readonly Ro
   const after =
     archived?.model === undefined
       ? uses.map((use) => ({ ...use, location: to }))
-      : listModelUses(archived.model, { node, index: targetIndex });
+      : listModelUses(parseProject(archived.model), { node, index: targetIndex });
   const isKept = isAbsolute && after.some(({ location }) => contains(location, from));
   if (isKept && operation === 'clone' && isWritten && isRunning(survey))
     return { obstacles: [describeSecondWriter(survey, route)] };

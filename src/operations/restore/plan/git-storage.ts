@@ -30,7 +30,7 @@ export async function listDataDroppedByGit(
     const resolved = await ctx.resolver.resolve(stack, snapshot, signal, options);
     const { directory = '', paths = [] } = resolved.desired.overlay ?? {};
     // Whether a relative path is in the overlay is decided by the restore, and git then follows that.
-    return listModelUses(await resolved.modelText(signal), { node: ctx.node.name, inherited }).map((use) => {
+    return listModelUses(await resolved.project(signal), { node: ctx.node.name, inherited }).map((use) => {
       const { location } = use;
       const path = paths.find((used) => location.kind === 'path' && join(directory, used) === location.path);
       return path === undefined

@@ -36,7 +36,7 @@ export async function findSharedDataConflict(
     location.kind === 'volume'
       ? external.some(({ name }) => name === location.name)
       : ![stacksDir, ...(archived.paths ?? [])].some((folder) => isWithin(location.path, folder));
-  const written = listModelUses(await second.modelText(signal), { node }).filter(
+  const written = listModelUses(await second.project(signal), { node }).filter(
     (use) => use.isWritable && isOriginal(use),
   );
   if (written.length + devices.length === 0) return null;
