@@ -1,11 +1,11 @@
 // Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
 
+import { withReplicas } from '../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
 import { Fault } from '../core/fault.ts';
 import { confineJob } from '../core/hook/confine-job.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
-import { getRawField, parseRawJson, type RawEntry, type RawValue, stringifyRawJson } from '../core/render/raw-json.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
 import type { ContainerEngine } from '../ports/container-engine.ts';
@@ -239,27 +239,4 @@ function hasCompleted(service: DesiredService, containers: readonly ObservedCont
   return (
     containers.length > 0 && containers.every((container) => container.state === 'exited' && container.exitCode === 0)
   );
-}
-
-/** Edits the raw text, because Compose's config hash depends on how values are written. It excludes replica counts. */
-function withReplicas(model: Model, service: string, count: number): Model {
-  const raw: RawValue = { kind: 'scalar', raw: String(count) };
-  const root = parseRawJson(model.text);
-  const definition = getRawField(getRawField(root, 'services'), service);
-  if (definition === undefined) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`);
-  const scaled =
-    getRawField(definition, 'deploy') === undefined
-      ? withField(definition, 'scale', raw)
-      : withField(definition, 'deploy', withField(getRawField(definition, 'deploy')!, 'replicas', raw));
-  const services = withField(getRawField(root, 'services')!, service, scaled);
-  return { ...model, text: stringifyRawJson(withField(root, 'services', services)) };
-}
-
-function withField(value: RawValue, key: string, field: RawValue): RawValue {
-  if (value.kind !== 'object') throw new Error(`cannot set ${key}: its parent is not an object`);
-  const entry: RawEntry = { key, rawKey: JSON.stringify(key), value: field };
-  const index = value.entries.findIndex((candidate) => candidate.key === key);
-  const entries =
-    index < 0 ? [...value.entries, entry] : value.entries.with(index, { ...value.entries[index]!, value: field });
-  return { ...value, entries };
 }

@@ -22,7 +22,7 @@ export interface ComposeService
     Keys<'init' | 'tty' | 'stdin_open' | 'read_only' | 'privileged' | 'use_api_socket', boolean>,
     Keys<'cpus' | 'cpu_shares' | 'mem_limit' | 'mem_reservation' | 'pids_limit' | 'oom_score_adj', Quantity>,
     Keys<'cap_add' | 'cap_drop' | 'group_add' | 'profiles' | 'tmpfs' | 'volumes_from', readonly string[]>,
-    Keys<'dns' | 'dns_opt' | 'dns_search' | 'extra_hosts', readonly string[]>,
+    Keys<'dns' | 'dns_opt' | 'dns_search' | 'extra_hosts' | 'links' | 'external_links', readonly string[]>,
     Keys<'command' | 'entrypoint', readonly string[] | null>,
     Keys<'labels' | 'sysctls', Named<string>>,
     Keys<'configs' | 'secrets', readonly ComposeFileUse[]> {
@@ -41,8 +41,10 @@ export interface ComposeService
   readonly ulimits?: Named<number | Keys<'soft' | 'hard', number>>;
   readonly logging?: Keys<'driver'> & Keys<'options', Named<string>>;
   readonly credential_spec?: Keys<'file' | 'registry'>;
-  readonly pre_stop?: readonly Pick<ComposeService, 'command' | 'user' | 'working_dir' | 'environment'>[];
+  readonly pre_stop?: readonly ComposeHook[];
 }
+
+export type ComposeHook = Keys<'user'> & Keys<'environment', Named<string>> & { readonly command: readonly string[] };
 
 export interface ComposeBuild extends Keys<'dockerfile' | 'dockerfile_inline' | 'target'> {
   readonly context: string;
@@ -91,8 +93,9 @@ export interface ComposeMount {
 
 export type ComposePort = Keys<'mode' | 'host_ip' | 'published' | 'protocol'> & { readonly target: number };
 export type ComposeFileUse = Keys<'target' | 'uid' | 'gid' | 'mode'> & { readonly source: string };
-export type ComposeAttachment = Keys<'ipv4_address' | 'ipv6_address'> &
-  Keys<'aliases', readonly string[]> &
+export type ComposeAttachment = Keys<'ipv4_address' | 'ipv6_address' | 'interface_name'> &
+  Keys<'gw_priority', number> &
+  Keys<'aliases' | 'link_local_ips', readonly string[]> &
   Keys<'driver_opts', Named<string>>;
 
 /** A top-level volume, and what networks, configs and secrets have in common with it. */

@@ -1,6 +1,6 @@
 // How Compose attaches a container to a network. The engine forgets all of it when the container is disconnected.
+import type { ComposeProject } from '../compose/project.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import type { ComposeJson } from './project-context.ts';
 
 export interface Endpoint {
   readonly aliases: readonly string[];
@@ -17,15 +17,14 @@ type Replica = Pick<ObservedContainer, 'name' | 'service' | 'number'>;
 
 const INTERFACE_NAME_OPTION = 'com.docker.network.endpoint.ifname';
 
-/** `model` is the output of `docker compose config`, and `containers` are those of its project. */
+/** `containers` are those of the project. */
 export function readEndpoint(
-  model: ComposeJson,
+  project: ComposeProject,
   container: Replica,
   networkKey: string,
   containers: readonly Replica[],
 ): Endpoint {
-  const service = model.services[container.service];
-  const use = service.networks?.[networkKey] ?? {};
+  const use = project.services[container.service]?.networks?.[networkKey] ?? {};
   return {
     aliases: [container.name, container.service, ...(use.aliases ?? [])],
     ipv4Address: use.ipv4_address,
@@ -35,15 +34,15 @@ export function readEndpoint(
       ? { ...use.driver_opts, [INTERFACE_NAME_OPTION]: use.interface_name }
       : use.driver_opts,
     gatewayPriority: use.gw_priority,
-    links: listLinks(model, container, containers),
+    links: listLinks(project, container, containers),
   };
 }
 
-function listLinks(model: ComposeJson, { service, number }: Replica, containers: readonly Replica[]): string[] {
-  const { links = [], external_links: external = [] }: Record<string, string[]> = model.services[service];
+function listLinks(project: ComposeProject, { service, number }: Replica, containers: readonly Replica[]): string[] {
+  const { links = [], external_links: external = [] } = project.services[service] ?? {};
   const internal = links.flatMap((link) => {
     const [target, alias = target] = link.split(':');
-    const aliases = [alias, `${target}-${number}`, `${model.name}-${target}-${number}`];
+    const aliases = [alias, `${target}-${number}`, `${project.name}-${target}-${number}`];
     return containers
       .filter((other) => other.service === target)
       .flatMap(({ name }) => aliases.map((linkName) => `${name}:${linkName}`));

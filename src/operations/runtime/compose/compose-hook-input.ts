@@ -1,4 +1,5 @@
 // Loads what Compose needs to stop and start the deployed services that have lifecycle hooks.
+import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { asFault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -6,7 +7,6 @@ import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadPinnedModel } from '../../images/pin-model.ts';
-import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 
 export interface ComposeHookInput {
   /** The services with `pre_start`, `post_start` or `pre_stop` hooks, which only Compose can run. */
@@ -56,6 +56,6 @@ export function selectService(
 ): UpInput {
   // Compose does not count containers that it did not create.
   const replicas = containers.filter((container) => container.service === service && container.configHash !== '');
-  const model = withReplicaCounts(up.model, new Map([[service, replicas.length]]));
+  const model = withReplicas(up.model, service, replicas.length);
   return { ...up, model, services: [service], forceRecreate: false, noRecreate: true };
 }

@@ -1,4 +1,5 @@
 // Runs a stack as a Compose project on one engine.
+import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
@@ -15,7 +16,6 @@ import type { Dependencies } from '../../dependencies.ts';
 import { advanceTags } from '../../images/stack-images.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
@@ -124,7 +124,7 @@ export class ComposeRuntime implements StackRuntime {
       const needsCompose = services.some((spec) => spec.name === service && hasComposeHooks(spec));
       await (needsCompose ? drainContainers : retireContainers)(run, containers.slice(after));
       if (containers.length < after || (needsCompose && containers.length > after)) {
-        const model = withReplicaCounts(await stack.resolved.model(signal), new Map([[service, after]]));
+        const model = withReplicas(await stack.resolved.model(signal), service, after);
         await engine.up({
           project,
           projectDir,

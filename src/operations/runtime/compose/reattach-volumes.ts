@@ -1,5 +1,6 @@
 // Gives a service its anonymous volumes back after its container was removed. Compose passes them on only from a previous
 // container, so a placeholder that never starts stands in for it. After a crash, the next diff replaces the placeholder.
+import { escapeDollars, parseEscapedProject } from '../../../core/compose/project.ts';
 import { isVolume } from '../../../core/storage/record.ts';
 import { listReattachable } from '../../../core/storage/stack-uses.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
@@ -15,7 +16,7 @@ export async function reattachVolumes(
   const recorded = deps.state.stack.storage.get(desired.stack)?.uses ?? [];
   const detached = listReattachable(desired, evaluated.index, recorded).filter(({ service }) => services.has(service));
   if (detached.length === 0) return [];
-  const model = JSON.parse(up.model.text) as { services: Record<string, { image?: string; platform?: string }> };
+  const model = parseEscapedProject(up.model.text);
   const mounts = detached.flatMap(({ service, target, location }) =>
     isVolume(location) ? [{ service, target, name: location.name }] : [],
   );
@@ -28,7 +29,7 @@ export async function reattachVolumes(
     network_mode: 'none',
     volumes: mounts
       .filter(({ service }) => service === name)
-      .map(({ name, target }) => ({ type: 'volume', source: `v${name}`, target: target.replaceAll('$', '$$$$') })),
+      .map(({ name, target }) => ({ type: 'volume', source: `v${name}`, target: escapeDollars(target) })),
   });
   const text = JSON.stringify({
     name: desired.project,

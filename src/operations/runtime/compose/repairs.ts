@@ -59,9 +59,9 @@ async function loadEndpoint(run: ConvergeRun, change: Change): Promise<Endpoint>
   const network = desired.networks.find(({ name }) => name === change.argument);
   if (!container || !network || !Object.keys(service.fields).some((path) => ENDPOINT_FIELD.test(path)))
     return { aliases: change.aliases };
-  const model: unknown = JSON.parse(await run.evaluated.resolved.modelText(run.signal));
+  const project = await run.evaluated.resolved.project(run.signal);
   const name = getContainerName(desired, service, container.number);
-  return readEndpoint(model, { ...container, name }, network.key, containers);
+  return readEndpoint(project, { ...container, name }, network.key, containers);
 }
 
 export const removeUnusedNetworks = (run: ConvergeRun): Promise<void> =>

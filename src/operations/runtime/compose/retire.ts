@@ -1,5 +1,6 @@
 // Takes containers out of service before they stop: the drain command, the drain delay and the `pre_stop` hooks.
 
+import type { ComposeHook } from '../../../core/compose/project.ts';
 import { DRAINING_SUFFIX, isDraining } from '../../../core/diff/draining.ts';
 import { hasComposeOnlyPreStop } from '../../../core/diff/update-config.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
@@ -12,12 +13,6 @@ import type { ConvergeRun } from './converge-run.ts';
 
 const MAX_OUTPUT_LINES = 20;
 const MAX_LINE_LENGTH = 500;
-
-interface Command {
-  readonly command: readonly string[];
-  readonly user?: string;
-  readonly environment?: Readonly<Record<string, string>>;
-}
 
 /** The setting is not part of the desired state, so that changing it deploys nothing. */
 export function readDrain({ stack, snapshot }: EvaluatedStack, service: string): Drain | null {
@@ -59,13 +54,10 @@ export async function retireContainers(run: ConvergeRun, containers: readonly Ob
 }
 
 /** Compose cannot stop one chosen container, so Windlass runs these hooks itself. */
-async function listPreStopHooks(run: ConvergeRun, name: string): Promise<readonly Command[]> {
+async function listPreStopHooks(run: ConvergeRun, name: string): Promise<readonly ComposeHook[]> {
   const service = run.getService(name);
   if (service.fields['pre_stop.0.command.0'] === undefined || hasComposeOnlyPreStop(service)) return [];
-  const { text } = await run.evaluated.resolved.model(run.signal);
-  // Compose prints `$` as `$$`.
-  const model = JSON.parse(text.replaceAll('$$', () => '$')) as { services: Record<string, { pre_stop?: Command[] }> };
-  return model.services[name]?.pre_stop ?? [];
+  return (await run.evaluated.resolved.project(run.signal)).services[name]?.pre_stop ?? [];
 }
 
 /** A failure is only logged, because a broken old container must not block the update that replaces it. */
@@ -73,7 +65,7 @@ async function runCommand(
   run: ConvergeRun,
   container: ObservedContainer,
   label: string,
-  command: Command,
+  command: ComposeHook,
   timeoutMs: number,
 ): Promise<void> {
   const { engine, clock, redact } = run.deps;

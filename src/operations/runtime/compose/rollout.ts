@@ -1,10 +1,10 @@
 // Replaces the outdated containers of one service in batches, as its `deploy.update_config` asks. Nothing is stored:
 // after a crash, the next diff names the containers that are still outdated, and all others are new.
+import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { isBroken } from '../../../core/diff/overlap.ts';
 import { readUpdateConfig, type UpdateConfig } from '../../../core/diff/update-config.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { readDrain, retireContainers } from './retire.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
@@ -65,7 +65,7 @@ class Rollout {
     const input = await run.buildUpInput([this.#name]);
     // A lower count would make Compose choose containers to remove.
     const count = Math.max(before.length, oldCount + newCount);
-    const up = { ...input, model: withReplicaCounts(input.model, new Map([[this.#name, count]])) };
+    const up = { ...input, model: withReplicas(input.model, this.#name, count) };
     try {
       const owners = listPendingOwners(run, new Set([this.#name]));
       if (owners.length > 0) {

@@ -1,0 +1,21 @@
+// Edits a model on its way back to Compose. The result loses Compose's spelling, so Windlass must never hash it.
+
+import type { Model } from '../state/desired.ts';
+import { type ComposeProject, parseEscapedProject } from './project.ts';
+
+export type Draft<Value> = { -readonly [Key in keyof Value]: Draft<Value[Key]> };
+
+/** `edit` changes a copy in which every `$` is still doubled. */
+export function editModel(model: Model, edit: (project: Draft<ComposeProject>) => void): Model {
+  const project = parseEscapedProject(model.text) as Draft<ComposeProject>;
+  edit(project);
+  return { ...model, text: JSON.stringify(project) };
+}
+
+/** Compose requires `scale` and `deploy.replicas` to agree. Neither is part of a service's config hash. */
+export const withReplicas = (model: Model, name: string, count: number): Model =>
+  editModel(model, ({ services: { [name]: service } }) => {
+    if (!service) throw new Error(`the resolved project has no service ${name}`);
+    if (service.deploy) service.deploy.replicas = count;
+    if (!service.deploy || service.scale !== undefined) service.scale = count;
+  });
