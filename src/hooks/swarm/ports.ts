@@ -1,5 +1,6 @@
 // Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
 
+import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { confineJob } from '../../core/hook/confine-job.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
@@ -9,7 +10,6 @@ import { buildJobSpec } from '../../core/swarm/job-spec.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../core/swarm/objects.ts';
 import { OWNER_LABEL } from '../../core/swarm/spec-fields.ts';
 import { findService, hasEnded, isOnDownNode, listTasks } from '../../core/swarm/stack-objects.ts';
-import { unescapeModel } from '../../core/swarm/translate/values.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import {
   assertServiceExists,
@@ -109,7 +109,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
         job: { ...job, ...confineJob(desired, job), environment: await stack.resolveSecrets(job.environment) },
         desired,
         model: model.swarm,
-        project: unescapeModel(JSON.parse(model.text)),
+        project: parseProject(model.text),
       });
       await cluster.createService(await cluster.placeJob(spec, desired, signal), desired, model, signal);
     },

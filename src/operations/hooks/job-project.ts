@@ -1,5 +1,8 @@
 // Prepares the project that a job inherits from. The deploy has done that unless the job's service gets no container,
 // because its profile is not enabled or it has no replicas.
+
+import { editModel } from '../../core/compose/edit-model.ts';
+import { parseEscapedProject, parseProject } from '../../core/compose/project.ts';
 import { findBuilder } from '../../core/images/pins.ts';
 import { listOutdatedBuilds } from '../../core/images/required-images.ts';
 import type { Model } from '../../core/state/desired.ts';
@@ -26,7 +29,7 @@ export async function prepareJobProject(
     stack,
     snapshot,
     desired: project.desired,
-    readModel: async () => project.model.text,
+    readProject: async () => parseProject(project.model.text),
     observe: () => ctx.observer.observe('known'),
   });
   if (refusal) throw refusal;
@@ -45,10 +48,7 @@ export async function prepareJobProject(
 }
 
 function copyImage(from: Model, server: string, to: Model, service: string): Model {
-  type Project = { services: Record<string, { image?: string | undefined }> };
-  const project = JSON.parse(to.text) as Project;
-  const image = (JSON.parse(from.text) as Project).services[server]?.image;
-  if (!image || image === project.services[service]?.image) return to;
-  project.services[service] = { ...project.services[service], image };
-  return { ...to, text: JSON.stringify(project) };
+  const image = parseEscapedProject(from.text).services[server]?.image;
+  if (!image || image === parseEscapedProject(to.text).services[service]?.image) return to;
+  return editModel(to, ({ services }) => Object.assign(services[service] ?? {}, { image }));
 }

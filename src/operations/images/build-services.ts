@@ -1,9 +1,11 @@
 // Builds images from a clean copy of the commit. The project folder also holds what services wrote, and what old
 // containers still mount.
+
 import { join } from 'node:path';
+import { editModel } from '../../core/compose/edit-model.ts';
+import { unescapeDollars } from '../../core/compose/project.ts';
 import { orderBuilds } from '../../core/images/required-images.ts';
 import { isWithin } from '../../core/paths.ts';
-import type { ComposeJson } from '../../core/render/project-context.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired, DesiredService, Model } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
@@ -37,7 +39,7 @@ export async function buildServices(
     await deps.files.ensureFolder(projectDir);
     const model = relocateBuilds(declared, (path) => {
       const inTree = pathWithin(getTreeDir(deps.settings.stateDir, name), path);
-      const plain = inTree?.replaceAll('$$', '$') ?? '';
+      const plain = unescapeDollars(inTree ?? '');
       const isTracked = files.some((file) => isWithin(file.path, plain) || isWithin(plain, file.path));
       return inTree !== null && isTracked ? join(directory, inTree) : path;
     });
@@ -59,15 +61,12 @@ export async function buildServices(
   }
 }
 
-function relocateBuilds(model: Model, relocate: (path: string) => string): Model {
-  const project: ComposeJson = JSON.parse(model.text);
-  const relocateFields = (object: ComposeJson, keys: readonly string[]): void => {
-    for (const key of keys) if (typeof object?.[key] === 'string') object[key] = relocate(object[key]);
-  };
-  for (const { build } of Object.values<ComposeJson>(project.services)) {
-    relocateFields(build, ['context', 'dockerfile']);
-    relocateFields(build?.additional_contexts, Object.keys(build?.additional_contexts ?? {}));
-  }
-  for (const secret of Object.values(project.secrets ?? {})) relocateFields(secret, ['file']);
-  return { ...model, text: JSON.stringify(project) };
-}
+const relocateBuilds = (model: Model, relocate: (path: string) => string): Model =>
+  editModel(model, ({ services, secrets = {} }) => {
+    for (const build of Object.values(services).flatMap(({ build }) => build ?? [])) {
+      const others = build.additional_contexts ?? {};
+      for (const key of ['context', 'dockerfile'] as const) if (build[key]) build[key] = relocate(build[key]);
+      for (const [name, path] of Object.entries(others)) others[name] = relocate(path);
+    }
+    for (const secret of Object.values(secrets)) if (secret.file) secret.file = relocate(secret.file);
+  });

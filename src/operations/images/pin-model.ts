@@ -1,5 +1,6 @@
 // Makes a Compose model name the pinned images, so that no container or job gets the image of a tag that has moved.
 
+import { editModel } from '../../core/compose/edit-model.ts';
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { namePinnedImage } from '../../core/images/pins.ts';
 import { selectImages } from '../../core/images/select-images.ts';
@@ -21,12 +22,9 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
     }))
     .filter(({ pin, name }) => name !== pin.reference);
   if (renamed.length === 0) return model;
-  const project = JSON.parse(model.text) as { services: Record<string, { image?: string }> };
-  for (const { service, name } of renamed) {
-    const definition = project.services[service];
-    if (definition) definition.image = name;
-  }
-  return { ...model, text: JSON.stringify(project) };
+  return editModel(model, ({ services }) => {
+    for (const { service, name } of renamed) Object.assign(services[service] ?? {}, { image: name });
+  });
 }
 
 /** The tags are read when the model is used, because they can move while a deploy pulls or runs its hooks. */

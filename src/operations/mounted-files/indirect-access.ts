@@ -1,6 +1,8 @@
 // Finds the ways to the host that a confined or sandboxed stack's declaration does not show: links, and images that others run.
 // The engine follows links in a mount source at every start, and a container can make one wherever it may write.
+
 import { basename, dirname, join, relative } from 'node:path';
+import type { ComposeProject } from '../../core/compose/project.ts';
 import { normalizeImageTag, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
@@ -16,7 +18,7 @@ import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mo
 /** The stack as it is about to run. */
 export interface PlannedStack extends Pick<ResolvedStack, 'stack' | 'snapshot'> {
   readonly desired: Desired;
-  readonly readModel: () => Promise<string>;
+  readonly readProject: () => Promise<ComposeProject>;
   readonly observe: () => Promise<ObservedIndex>;
 }
 
@@ -38,16 +40,16 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   // The original of a copy has passed the rules of its own name.
   if (planned.desired.sandbox) problem = await findSandboxEscape(deps, planned, planned.desired.sandbox);
   else if (isConfined(policy, name)) {
-    const model = await planned.readModel();
-    problem = findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model));
+    const project = await planned.readProject();
+    problem = findReservedImage(deps, policy, planned.desired, project) ?? (await findLink(deps, planned, project));
   }
   return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
 }
 
 /** Restored data can hold a link to anywhere. */
 async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, sandbox: Sandbox): Promise<string | null> {
-  const model = await planned.readModel();
-  const mounted = listUsedPaths(model).filter(({ kind }) => kind !== 'context' && kind !== 'dockerfile');
+  const project = await planned.readProject();
+  const mounted = listUsedPaths(project).filter(({ kind }) => kind !== 'context' && kind !== 'dockerfile');
   for (const { path } of [...mounted, ...listJobUses(planned)]) {
     const root = sandbox.folders.find((folder) => isWithin(path, folder));
     const [base, used] = root ? await findRealPaths(deps.hostFiles, root, path) : [];
@@ -60,9 +62,8 @@ function findReservedImage(
   { store }: Dependencies,
   policy: HostAccessPolicy,
   { services }: Desired,
-  model: string,
+  project: ComposeProject,
 ): string | null {
-  const project = JSON.parse(model) as { services: Record<string, { build?: { tags?: string[] } }> };
   const built = services.flatMap(({ name, image, build }) =>
     build ? [image, ...(project.services[name]?.build?.tags ?? [])] : [],
   );
@@ -74,12 +75,12 @@ function findReservedImage(
   return image === undefined ? null : `builds the image ${image}, which runs with access to the host`;
 }
 
-async function findLink(deps: Dependencies, planned: PlannedStack, model: string): Promise<string | null> {
+async function findLink(deps: Dependencies, planned: PlannedStack, project: ComposeProject): Promise<string | null> {
   const { stack, desired } = planned;
   const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
   const roots = [treeDir, ...(desired.overlay ? [desired.overlay.directory] : [])];
   const findRoot = (path: string): string | undefined => roots.find((root) => isWithin(path, root));
-  const wanted = listPlannedUses(planned, model).filter(({ path }) => findRoot(path));
+  const wanted = listPlannedUses(planned, project).filter(({ path }) => findRoot(path));
   const links = stack.files.flatMap(({ mode, path }) => (mode === '120000' ? join(treeDir, path) : []));
   if (wanted.length + links.length === 0) return null;
   const current = listCurrentUses(deps, await planned.observe()).filter(({ path }) => findRoot(path));
@@ -103,8 +104,8 @@ async function findLink(deps: Dependencies, planned: PlannedStack, model: string
 
 const describeUse = ({ path, container }: Use): string => (container === null ? path : `${path} of ${container}`);
 
-const listPlannedUses = (planned: PlannedStack, model: string): readonly Use[] => [
-  ...listUsedPaths(model).flatMap(({ kind, path, isWritable = false }) =>
+const listPlannedUses = (planned: PlannedStack, project: ComposeProject): readonly Use[] => [
+  ...listUsedPaths(project).flatMap(({ kind, path, isWritable = false }) =>
     kind === 'dockerfile' ? [] : { path, isWritable, container: null },
   ),
   ...listJobUses(planned),

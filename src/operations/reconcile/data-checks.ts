@@ -69,7 +69,7 @@ export async function findDataFault(
   const planned = {
     ...stack,
     desired: resolved.desired,
-    readModel: resolved.modelText,
+    readProject: resolved.project,
     observe: () => observeAllContainers(deps, stack.index),
   };
   const checks = {

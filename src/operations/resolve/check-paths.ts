@@ -1,5 +1,7 @@
 // Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
+
 import { relative } from 'node:path';
+import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { isWithin } from '../../core/paths.ts';
 import { parseDockerignore } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
@@ -12,10 +14,14 @@ import { describeUntraced } from './inputs/input-files.ts';
 import type { Scratch } from './inputs/scratch.ts';
 import { isOnOwnNode, type Resolution } from './resolution.ts';
 
-/** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
-export async function checkUsedPaths(resolution: Resolution, context: ProjectContext, model: string): Promise<void> {
+/** `project` has been rewritten, so paths that the overlay provides are no longer below the tree. */
+export async function checkUsedPaths(
+  resolution: Resolution,
+  context: ProjectContext,
+  project: ComposeProject,
+): Promise<void> {
   const { treeDir, tracked, deps } = resolution;
-  for (const used of listUsedPaths(model)) {
+  for (const used of listUsedPaths(project)) {
     const written = pathWithin(treeDir, used.path);
     if (written !== null)
       await checkRepositoryPath(resolution, context, used, (await tracked.followLinks(written)) ?? written);
@@ -30,7 +36,7 @@ export async function checkUsedPaths(resolution: Resolution, context: ProjectCon
 
 /** In the project folder, such a path would lead into the state directory. The overlay stage does the same for mounts. */
 export function refuseEscapingBuilds(resolution: Resolution, output: string, scratch: Scratch): void {
-  for (const { kind, path, user } of listUsedPaths(output))
+  for (const { kind, path, user } of listUsedPaths(parseProject(output)))
     if (
       (kind === 'context' || kind === 'dockerfile') &&
       pathWithin(scratch.root, path) !== null &&

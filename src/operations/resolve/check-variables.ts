@@ -1,7 +1,8 @@
 // Reports variables that are unset or have no effect.
+
 import { resolve } from 'node:path';
+import type { ComposeProject } from '../../core/compose/project.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
-import type { ComposeJson } from '../../core/render/project-context.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { UnsetMount } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
@@ -29,15 +30,19 @@ export const describeUnset = ({ unsetAliases }: Resolution, names: Iterable<stri
   [...new Set(Array.from(names, (name) => unsetAliases.get(name) ?? name))].sort();
 
 /** The variables that are listed without a value, as in `environment: [NAME]`, and that nothing sets. */
-function listPassedThrough(model: string): readonly string[] {
-  const services = Object.values<ComposeJson>(JSON.parse(model).services ?? {});
-  const variables = services.flatMap((service) => Object.entries({ ...service?.build?.args, ...service?.environment }));
+function listPassedThrough(project: ComposeProject): readonly string[] {
+  const services = Object.values(project.services);
+  const variables = services.flatMap((service) => Object.entries({ ...service.build?.args, ...service.environment }));
   return [...new Set(variables.flatMap(([name, value]) => (value === null ? name : [])))].sort();
 }
 
-/** Blocks the stack if an unset variable changed a bind source of `model`, and warns otherwise. */
-export function checkUnsetVariables(resolution: Resolution, model: string, mounts: readonly UnsetMount[]): void {
-  const binds = mounts.length === 0 ? [] : listUsedPaths(model).filter(({ kind }) => kind === 'bind');
+/** Blocks the stack if an unset variable changed a bind source of `project`, and warns otherwise. */
+export function checkUnsetVariables(
+  resolution: Resolution,
+  project: ComposeProject,
+  mounts: readonly UnsetMount[],
+): void {
+  const binds = mounts.length === 0 ? [] : listUsedPaths(project).filter(({ kind }) => kind === 'bind');
   for (const { variables, source, target, place } of mounts) {
     const bind = binds.find((used) => used.path === source && resolve('/', used.target ?? '') === resolve('/', target));
     if (bind)
@@ -48,7 +53,7 @@ export function checkUnsetVariables(resolution: Resolution, model: string, mount
         place,
       });
   }
-  const passedThrough = listPassedThrough(model);
+  const passedThrough = listPassedThrough(project);
   if (passedThrough.length > 0)
     resolution.warn({
       code: 'COMPOSE_VARIABLE_UNSET',

@@ -2,6 +2,7 @@
 
 import { join, resolve } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
+import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { replaceConstraints } from '../../core/render/constraints.ts';
 import { insertLabels } from '../../core/render/insert-labels.ts';
@@ -84,7 +85,7 @@ async function runCompose(
     throw error;
   });
   refuseEscapingBuilds(resolution, output, scratch);
-  checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
+  checkUnsetVariables(resolution, parseProject(replaceScratch(output, scratch, treeDir)), declaration.unsetMounts);
 
   const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
   const relocated = variant.private ? withPrivateData(pinned ?? output, variant.private, scratch.tree) : pinned;
@@ -107,10 +108,11 @@ async function runCompose(
   const declared = replaceScratch(output, scratch, treeDir);
   const unlabeled = await rewriteModel(resolution, declared);
   refuseHostAccess(resolution, context, declared);
-  await checkServices(resolution, unlabeled);
+  const project = parseProject(unlabeled);
+  await checkServices(resolution, project);
   checkRuntimeKeys(resolution, unlabeled);
   const relocatedContext = { ...context, ...resolution.contextFields };
-  await checkUsedPaths(resolution, relocatedContext, unlabeled);
+  await checkUsedPaths(resolution, relocatedContext, project);
   const inputs = await digestInputs(resolution, relocatedContext, unlabeled, declaration);
   resolution.contextFields = { ...resolution.contextFields, inputs };
   const labels = buildLabelOverride({ ...relocatedContext, inputs }, unlabeled);
@@ -129,14 +131,14 @@ async function rewriteModel(resolution: Resolution, model: string): Promise<stri
   return rewritten;
 }
 
-async function checkServices(resolution: Resolution, model: string): Promise<void> {
-  if (Object.keys((JSON.parse(model) as { services?: object }).services ?? {}).length === 0)
+async function checkServices(resolution: Resolution, project: ComposeProject): Promise<void> {
+  if (Object.keys(project.services).length === 0)
     throw resolution.invalid({
       code: 'COMPOSE_EMPTY',
       summary: 'no service is selected',
       detail: 'the Compose file declares no service, or all of them need a profile',
       help: 'declare a service, or set COMPOSE_PROFILES in the `.env` beside the Compose file',
     });
-  const errors = await Promise.all(checkMountTargets(model).map((finding) => locateKey(resolution, finding)));
+  const errors = await Promise.all(checkMountTargets(project).map((finding) => locateKey(resolution, finding)));
   for (const error of errors) resolution.block(error);
 }

@@ -1,5 +1,6 @@
 // Lists the mounts of a resolved project and validates their targets. Compose accepts a relative target, which the
 // engine would reject only when it creates the container.
+import { type ComposeProject, listMounts } from '../../compose/project.ts';
 import type { Diagnostic } from '../../spec/diagnostic.ts';
 import { findTokens } from '../secrets/token.ts';
 
@@ -32,8 +33,8 @@ export function listDeclaredMounts(text: string): readonly DeclaredMount[] {
 
 const DRIVE = /^[a-z]:[\\/]/i;
 
-export function checkMountTargets(text: string): readonly Pick<Diagnostic, 'code' | 'summary' | 'help'>[] {
-  return listDeclaredMounts(text).flatMap(({ service, type, source, target }) => {
+export function checkMountTargets(project: ComposeProject): readonly Pick<Diagnostic, 'code' | 'summary' | 'help'>[] {
+  return listMounts(project).flatMap(({ service, type, source, target }) => {
     if (target.startsWith('/') || type === 'npipe' || findTokens(target).length > 0) return [];
     const help = [source, target].some((path) => DRIVE.test(path))
       ? 'Compose reads a single letter before `:/` as a Windows drive; use a longer volume name, or the long syntax with `type`, `source` and `target`'

@@ -1,6 +1,7 @@
 // The host paths that the output of `docker compose config` uses.
+
 import { posix } from 'node:path';
-import { listDeclaredMounts } from './mount-targets.ts';
+import { type ComposeProject, listMounts } from '../../compose/project.ts';
 
 export interface UsedPath {
   readonly kind: 'bind' | 'secret' | 'config' | 'context' | 'dockerfile';
@@ -14,34 +15,22 @@ export interface UsedPath {
   readonly dockerfile?: string;
 }
 
-type Section<Definition> = Readonly<Record<string, Definition | null>>;
-
-interface ComposeModel {
-  readonly services?: Section<{
-    build?: { context?: string; dockerfile?: string; additional_contexts?: Record<string, string> };
-  }>;
-  readonly volumes?: Section<{ driver_opts?: { o?: string; device?: string } }>;
-  readonly secrets?: Section<{ file?: string }>;
-  readonly configs?: Section<{ file?: string }>;
-}
-
 /** Compose has already dropped inactive services, and the secrets, configs and volumes that no service uses. */
-export function listUsedPaths(text: string): readonly UsedPath[] {
-  const model = JSON.parse(text) as ComposeModel;
+export function listUsedPaths(project: ComposeProject): readonly UsedPath[] {
   const used: UsedPath[] = [];
   const add = (path: string | undefined, use: Omit<UsedPath, 'path'>): void => {
-    if (path?.startsWith('/')) used.push({ ...use, path: posix.resolve(path.replaceAll('$$', '$')) });
+    if (path?.startsWith('/')) used.push({ ...use, path: posix.resolve(path) });
   };
-  for (const { type, service, source, target, isReadOnly } of listDeclaredMounts(text))
+  for (const { type, service, source, target, read_only: isReadOnly } of listMounts(project))
     if (type === 'bind') add(source, { kind: 'bind', user: `service "${service}"`, target, isWritable: !isReadOnly });
-  for (const [key, volume] of Object.entries(model.volumes ?? {}))
+  for (const [key, volume] of Object.entries(project.volumes ?? {}))
     if (volume?.driver_opts?.o?.includes('bind'))
       add(volume.driver_opts.device, { kind: 'bind', user: `volume "${key}"`, target: key, isWritable: true });
   for (const kind of ['secret', 'config'] as const)
-    for (const [key, definition] of Object.entries(model[`${kind}s`] ?? {}))
-      add(definition?.file, { kind, user: `${kind} "${key}"` });
-  for (const [name, service] of Object.entries(model.services ?? {})) {
-    const { context, dockerfile: file = 'Dockerfile', additional_contexts: others = {} } = service?.build ?? {};
+    for (const [key, definition] of Object.entries(project[`${kind}s`] ?? {}))
+      add(definition.file, { kind, user: `${kind} "${key}"` });
+  for (const [name, service] of Object.entries(project.services)) {
+    const { context, dockerfile: file = 'Dockerfile', additional_contexts: others = {} } = service.build ?? {};
     const user = `the build of service "${name}"`;
     for (const other of Object.values(others)) add(other, { kind: 'context', user });
     if (!context?.startsWith('/')) continue;

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
+import { parseProject } from '../../../../src/core/compose/project.ts';
 import { checkMountTargets } from '../../../../src/core/render/mounts/mount-targets.ts';
 import { encodeToken } from '../../../../src/core/render/secrets/token.ts';
 
 const checkMounts = (...volumes: readonly object[]) =>
-  checkMountTargets(JSON.stringify({ services: { a: { volumes }, b: {} } }));
+  checkMountTargets(parseProject(JSON.stringify({ services: { a: { volumes }, b: {} } })));
 
 it.each([
   // The first two rows are what Compose outputs for `d:/d` and `d:/d:ro`.
