@@ -22,3 +22,10 @@ export function parseJsonMap(text: string): UnknownMap | null {
   const value = parseJson(text);
   return isMap(value) ? value : null;
 }
+
+/** Wraps a single value, as Compose does where it accepts a value or a list. */
+export const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
+
+/** Follows a path of keys and indexes. Returns undefined where it leaves the maps and lists. */
+export const getAt = (value: unknown, path: readonly (string | number)[]): unknown =>
+  path.reduce((parent, key) => (typeof parent === 'object' ? (parent as UnknownMap | null)?.[key] : undefined), value);

@@ -153,13 +153,16 @@ export interface ServiceFile extends ComposeFileUse {
   readonly definition: ComposeFile;
 }
 
+export const getFilePath = (kind: ServiceFile['kind'], target: string): string =>
+  posix.resolve(kind === 'config' ? '/' : '/run/secrets', target);
+
 /** Lists the configs and secrets of a service. A container shows those with a `file` as read-only bind mounts. */
 export const listServiceFiles = (project: ComposeProject, service: string): readonly ServiceFile[] =>
   (['config', 'secret'] as const).flatMap((kind) =>
     (project.services[service]?.[`${kind}s`] ?? []).map((use) => ({
       ...use,
       kind,
-      path: posix.resolve(kind === 'config' ? '/' : '/run/secrets', use.target || use.source),
+      path: getFilePath(kind, use.target || use.source),
       definition: project[`${kind}s`]?.[use.source] ?? {},
     })),
   );

@@ -23,6 +23,11 @@ export interface ContainerSpec {
   readonly Image: string;
   readonly Labels?: Labels;
   readonly Env?: readonly string[];
+  readonly Command?: readonly string[];
+  readonly Args?: readonly string[];
+  readonly User?: string;
+  readonly Hostname?: string;
+  readonly Dir?: string;
   readonly Mounts?: readonly Mount[];
   /** A desired spec has no IDs. They are looked up by name when it is sent. */
   readonly Configs?: readonly { readonly ConfigName: string; readonly ConfigID?: string; readonly File?: FileTarget }[];

@@ -1,17 +1,12 @@
 // Compares a running container with its successor, field by field. Whatever is removed or replaced is lost.
+
 import { resolve } from 'node:path';
+import { type ComposeProject, listMounts, listServiceFiles } from '../compose/project.ts';
 import type { FieldChange } from '../diff/change.ts';
-import type { ComposeJson } from '../render/project-context.ts';
 import { classifyValue } from '../render/secrets/private-values.ts';
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import {
-  flattenSettings,
-  ITEM_SEPARATOR,
-  listFileUses,
-  type RunningSettings,
-  readServiceSettings,
-} from './settings.ts';
+import { flattenSettings, ITEM_SEPARATOR, type RunningSettings, readServiceSettings } from './settings.ts';
 
 export interface Difference {
   /** With secrets masked. */
@@ -21,7 +16,7 @@ export interface Difference {
 }
 
 export interface Successor {
-  readonly model: ComposeJson;
+  readonly project: ComposeProject;
   readonly service: DesiredService;
   /** The service's image, under whatever name, is the one that the container runs. */
   readonly hasSameImage: boolean;
@@ -34,9 +29,9 @@ const SECRET_NAME = /pass|pwd|secret|token|key|credential|auth|private|dsn|url|s
 export function compareContainer(
   container: ObservedContainer,
   running: RunningSettings,
-  { model, service, hasSameImage }: Successor,
+  { project, service, hasSameImage }: Successor,
 ): Difference[] {
-  const wanted = readServiceSettings(model, service.name);
+  const wanted = readServiceSettings(project, service.name);
   const [before, defaults, after] = [running.container, running.image, wanted].map(flattenSettings) as [
     Map<string, string>,
     Map<string, string>,
@@ -104,20 +99,14 @@ export interface MountChange {
 }
 
 /** Anonymous volumes are left out, because a new container inherits them. */
-export function compareMounts(container: ObservedContainer, { model, service }: Successor): MountChange[] {
-  const definition = model.services[service.name];
+export function compareMounts(container: ObservedContainer, { project, service }: Successor): MountChange[] {
+  const declared = project.services[service.name];
   const wanted = new Map<string, { readonly source: string; readonly isReadOnly: boolean }>();
-  for (const { type, source, target, read_only: isReadOnly = false } of definition.volumes ?? [])
-    if (source && (type === 'bind' || type === 'volume'))
-      wanted.set(resolve(target), {
-        source: type === 'bind' ? resolve(source) : (model.volumes?.[source]?.name ?? source),
-        isReadOnly,
-      });
-  for (const { kind, source, target } of listFileUses(definition)) {
-    const file = model[kind]?.[source]?.file;
-    if (file) wanted.set(target, { source: resolve(file), isReadOnly: true });
-  }
-  const inherits = Boolean(definition.volumes_from?.length || definition.use_api_socket);
+  for (const { type, source, target, named, read_only: isReadOnly = false } of listMounts(project, service.name))
+    if (named || type === 'bind') wanted.set(resolve(target), { source: named?.name ?? resolve(source), isReadOnly });
+  for (const { path, definition } of listServiceFiles(project, service.name))
+    if (definition.file) wanted.set(path, { source: resolve(definition.file), isReadOnly: true });
+  const inherits = Boolean(declared?.volumes_from?.length || declared?.use_api_socket);
   const running = new Map(
     container.mounts
       .filter(({ kind, name }) => kind === 'bind' || (kind === 'volume' && !/^(?:[0-9a-f]{64})?$/.test(name)))

@@ -1,6 +1,5 @@
 // The settings of a container in the terms of a Compose file, so that a running one can be compared with its successor.
-import { resolve } from 'node:path';
-import type { ComposeJson } from '../render/project-context.ts';
+import type { ComposeProject } from '../compose/project.ts';
 
 type Variables = Readonly<Record<string, string | null>>;
 
@@ -51,19 +50,16 @@ export interface RunningSettings {
   readonly image: ContainerSettings;
 }
 
-/** Parses a model without the doubled `$` of Compose's output. */
-export const parseModel = (text: string): ComposeJson => JSON.parse(text.replaceAll('$$', () => '$'));
-
-export function readServiceSettings(model: ComposeJson, name: string): ContainerSettings {
-  const service = model.services[name];
-  const networks = Object.entries<NetworkSetting | null>(service.networks ?? {});
-  const reserved: readonly unknown[] = service.deploy?.resources?.reservations?.devices ?? [];
-  const devices: readonly string[] = (service.devices ?? []).map((device: ComposeJson) =>
-    typeof device === 'string' ? device.split(':')[0] : device.source,
+export function readServiceSettings(project: ComposeProject, name: string): ContainerSettings {
+  const service = project.services[name] ?? {};
+  const networks = Object.entries(service.networks ?? {});
+  const reserved = service.deploy?.resources?.reservations?.devices ?? [];
+  const devices = (service.devices ?? []).map((device) =>
+    typeof device === 'string' ? device.replace(/:.*/, '') : device.source,
   );
   return {
     ...service,
-    networks: Object.fromEntries(networks.map(([key, use]) => [model.networks?.[key]?.name ?? key, use])),
+    networks: Object.fromEntries(networks.map(([key, use]) => [project.networks?.[key]?.name ?? key, use])),
     // The engine gets a CDI name such as `nvidia.com/gpu=all` as a request, not as a device.
     devices: devices.filter((path) => path.startsWith('/')),
     hasGpus: Boolean(service.gpus) || reserved.length > 0 || devices.some((path) => !path.startsWith('/')),
@@ -127,26 +123,5 @@ export const parseVariables = (entries: readonly string[]): Variables =>
     entries.map((entry) => {
       const index = entry.indexOf('=');
       return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
-    }),
-  );
-
-export interface FileUse {
-  readonly kind: 'configs' | 'secrets';
-  /** The name under the top-level key `kind`. */
-  readonly source: string;
-  /** The absolute path in the container. */
-  readonly target: string;
-}
-
-/** Lists the configs and secrets of a service, as it is written or resolved. */
-export const listFileUses = (service: ComposeJson): readonly FileUse[] =>
-  (['configs', 'secrets'] as const).flatMap((kind) =>
-    [service?.[kind] ?? []].flat().map((use: ComposeJson) => {
-      const source = String(use?.source ?? use);
-      return {
-        kind,
-        source,
-        target: resolve(kind === 'configs' ? '/' : '/run/secrets', String(use?.target ?? source)),
-      };
     }),
   );

@@ -1,13 +1,15 @@
 // Pairs the fields of a service, as its Compose files write them, with what a running container has there.
+import { getFilePath, type ServiceFile } from '../compose/project.ts';
+import { asList, asMap, type UnknownMap } from '../json.ts';
 import type { Lookup } from '../render/interpolation.ts';
-import type { ComposeJson } from '../render/project-context.ts';
 import type { ServiceSpec } from '../swarm/objects.ts';
+import type { PortConfig } from '../swarm/translate/networks.ts';
 import type { Template } from './infer-values.ts';
 import { type ContainerSettings, formatPort, parseVariables } from './settings.ts';
 
 /** One of the definitions that Compose merges into a service. */
 export interface WrittenService {
-  readonly fields: ComposeJson;
+  readonly fields: UnknownMap;
   readonly lookup: Lookup;
 }
 
@@ -17,8 +19,6 @@ export interface RunningService extends ContainerSettings {
   /** The bind mounts from outside the project's folder. */
   readonly binds: readonly { readonly source: string; readonly target: string }[];
 }
-
-const toList = (value: unknown): readonly unknown[] => [value ?? []].flat();
 
 export const toVariables = (value: unknown): Readonly<Record<string, unknown>> =>
   Array.isArray(value) ? parseVariables(value.map(String)) : ((value ?? {}) as Record<string, unknown>);
@@ -36,28 +36,38 @@ export function listTemplates(parts: readonly WrittenService[], running: Running
       add(`environment.${name}`, text ?? `\${${name}}`, running.environment?.[name]);
     for (const [name, text] of Object.entries(toVariables(fields.labels)))
       add(`labels.${name}`, text, running.labels?.[name]);
-    for (const [name, text] of Object.entries(toVariables(fields.deploy?.labels)))
+    for (const [name, text] of Object.entries(toVariables(asMap(fields.deploy).labels)))
       add(`deploy.labels.${name}`, text, running.deployLabels?.[name]);
     for (const key of ['image', 'user', 'hostname', 'working_dir', 'container_name'] as const)
       add(key, fields[key], running[key]);
     for (const key of ['command', 'entrypoint'] as const)
-      if (!Array.isArray(fields[key])) add(key, fields[key]?.trim?.(), running[key]?.join(' '));
+      if (!Array.isArray(fields[key]))
+        add(key, typeof fields[key] === 'string' ? fields[key].trim() : undefined, running[key]?.join(' '));
       else if (fields[key].length === running[key]?.length)
         for (const [index, text] of fields[key].entries()) add(`${key}.${index}`, text, running[key]?.[index]);
-    for (const port of toList(fields.ports))
+    for (const port of asList(fields.ports))
       add(`ports.${port}`, String(port).replace(/\/tcp$/, ''), ...(running.ports ?? []).map(formatPort));
-    for (const volume of toList(fields.volumes) as ComposeJson[]) {
-      const text =
-        typeof volume === 'string' ? volume.replace(/:[a-zA-Z,]+$/, '') : `${volume?.source}:${volume?.target}`;
+    for (const volume of asList(fields.volumes)) {
+      const { source, target } = asMap(volume);
+      const text = typeof volume === 'string' ? volume.replace(/:[a-zA-Z,]+$/, '') : `${source}:${target}`;
       add(`volumes.${text}`, text, ...running.binds.map(({ source, target }) => `${source}:${target}`));
     }
   }
   return [...templates.values()];
 }
 
+/** Lists the configs and secrets of a service as it is written, where the short syntax is allowed. */
+export const listFileUses = (fields: UnknownMap): readonly Pick<ServiceFile, 'kind' | 'source' | 'path'>[] =>
+  (['config', 'secret'] as const).flatMap((kind) =>
+    asList(fields[`${kind}s`]).map((use) => {
+      const { source = use, target = source } = asMap(use);
+      return { kind, source: String(source), path: getFilePath(kind, String(target)) };
+    }),
+  );
+
 export function describeSwarmService({ Labels, TaskTemplate, EndpointSpec }: ServiceSpec): RunningService {
-  const container: ComposeJson = TaskTemplate.ContainerSpec;
-  const ports: readonly ComposeJson[] = (EndpointSpec as ComposeJson)?.Ports ?? [];
+  const container = TaskTemplate.ContainerSpec;
+  const ports = asList(asMap(EndpointSpec).Ports) as readonly PortConfig[];
   return {
     image: container.Image.split('@')[0],
     command: container.Args,

@@ -11,7 +11,6 @@ import {
   type Difference,
   type MountChange,
 } from '../../core/takeover/compare-container.ts';
-import { parseModel } from '../../core/takeover/settings.ts';
 import { listSwarmLosses } from '../../core/takeover/swarm-losses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData } from '../overlay/local-data.ts';
@@ -65,7 +64,7 @@ async function listDifferences(
   const service = resolved.desired.services.find(({ name }) => name === container.service);
   if (!service) return [];
   const successor = {
-    model: parseModel(await resolved.modelText()),
+    project: await resolved.project(),
     service,
     hasSameImage: findObservedImage(index, service.image)?.id === container.imageId,
   };

@@ -10,9 +10,9 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
 import { inferValues } from '../../core/takeover/infer-values.ts';
-import { listFileUses } from '../../core/takeover/settings.ts';
 import {
   describeSwarmService,
+  listFileUses,
   listTemplates,
   type RunningService,
   toVariables,
@@ -72,14 +72,12 @@ export async function findMissingValues(
   }
   const templates = workloads.flatMap(({ service, running }) => listTemplates(services.get(service) ?? [], running));
   for (const { service, containerId } of workloads)
-    for (const { kind, source, target } of (services.get(service) ?? []).flatMap(({ fields }) =>
-      listFileUses(fields),
-    )) {
-      const definition = fileDefinitions.get(`${kind}.${source}`);
+    for (const { kind, source, path } of (services.get(service) ?? []).flatMap(({ fields }) => listFileUses(fields))) {
+      const definition = fileDefinitions.get(`${kind}s.${source}`);
       const { content, environment: variable } = definition?.fields ?? {};
       const text = typeof variable === 'string' ? `\${${variable}}` : content;
       if (!definition || typeof text !== 'string' || containerId === undefined) continue;
-      const running = await deps.engine.readFile(containerId, target);
+      const running = await deps.engine.readFile(containerId, path);
       if (running) templates.push({ text, lookup: definition.lookup, candidates: [running] });
     }
   const variables = inferValues(templates, opened);

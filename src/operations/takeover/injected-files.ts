@@ -1,6 +1,6 @@
 // Compares the configs and secrets that Compose copies into a container, which no hash or mount of that container shows.
+import { listServiceFiles } from '../../core/compose/project.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { listFileUses, parseModel } from '../../core/takeover/settings.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 
@@ -16,15 +16,14 @@ export async function listChangedInjectedFiles(
   resolved: Resolved,
   container: ObservedContainer,
 ): Promise<readonly ChangedFile[]> {
-  const model = parseModel(await resolved.modelText());
   const changed: ChangedFile[] = [];
-  for (const { kind, source, target } of listFileUses(model.services[container.service])) {
-    const { content, environment: variable } = model[kind]?.[source] ?? {};
+  for (const { kind, path, definition } of listServiceFiles(await resolved.project(), container.service)) {
+    const { content, environment: variable } = definition;
     if (content === undefined && variable === undefined) continue;
     const variables = resolved.unminted.length > 0 ? {} : (await (resolved.unpinned ?? resolved).model()).environment;
-    const running = (await engine.readFile(container.id, target)) ?? '';
-    if (running !== (content ?? variables?.[variable] ?? ''))
-      changed.push({ path: `${kind}.${target}`, hadContent: running !== '' });
+    const running = (await engine.readFile(container.id, path)) ?? '';
+    if (running !== (content ?? variables?.[variable ?? ''] ?? ''))
+      changed.push({ path: `${kind}s.${path}`, hadContent: running !== '' });
   }
   return changed;
 }

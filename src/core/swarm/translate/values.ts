@@ -31,9 +31,11 @@ export const isEmpty = (value: unknown): boolean =>
   value === false ||
   (typeof value === 'object' && Object.keys(value).length === 0);
 
+type Present<Fields> = { [Key in keyof Fields]?: NonNullable<Fields[Key]> };
+
 /** Leaves out the empty fields, as the API does. Zeros stay. */
-export const omitEmpty = <Fields extends object>(fields: Fields): Partial<Fields> =>
-  Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value))) as Partial<Fields>;
+export const omitEmpty = <Fields extends object>(fields: Fields): Present<Fields> =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value))) as Present<Fields>;
 
 /** The order of Go's string comparison, which does not depend on the locale. */
 export const compareText = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
