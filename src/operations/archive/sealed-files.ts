@@ -45,7 +45,7 @@ export async function readHostFiles(
   const files = new Map<string, HostFileContent>();
   const treeDir = getTreeDir(settings.stateDir, stack.name);
   for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
-    const mounts = listMountSources(await resolved.modelText(signal));
+    const mounts = listMountSources(await resolved.project(signal));
     const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
     const bytes = await source.blob(oid, MAX_PROJECT_FILE_BYTES);
     files.set(path, { path, hostPath: null, realPath: null, mode, bytes, isSecret });

@@ -1,10 +1,9 @@
 // Lists the volumes and mounted project folders that hold a stack's data, and checks the backup globs against them.
 
 import { join, relative } from 'node:path';
+import { type ComposeProject, listMounts } from '../../core/compose/project.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
-import { unescapeDollars } from '../../core/render/mounts/decrypted-mounts.ts';
-import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import {
   type BackupDataSource,
   findUnmatchedGlobs,
@@ -39,18 +38,17 @@ export interface MountedFolder {
 export const describeAnonymousVolume = (service: string, target: string): string =>
   `the anonymous volume at ${target} of ${service}`;
 
-/** `text` is the Compose model. */
 export function listDataMounts(
   stateDir: string,
   stack: LoadedStack,
-  text: string,
+  model: ComposeProject,
   overlay?: Desired['overlay'],
 ): { readonly folders: readonly MountedFolder[]; readonly hostPaths: readonly string[] } {
   const tree = getTreeDir(stateDir, stack.name);
   const hostPaths: string[] = [];
   const paths = new Set<string>();
-  for (const mount of listDeclaredMounts(text)) {
-    const source = cleanPath(unescapeDollars(mount.source));
+  for (const mount of listMounts(model)) {
+    const source = cleanPath(mount.source);
     if (mount.type !== 'bind' || isStrictlyWithin(source, getDecryptedDir(stateDir, stack.name))) continue;
     const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
     const path = inOverlay ?? relative(tree, source);
@@ -89,7 +87,7 @@ export async function validateBackupGlobs(
   const stackBackup = stack.backup;
   if (!appBackup && !stackBackup) return [];
   const { desired } = resolved;
-  const model = await resolved.modelText();
+  const model = await resolved.project();
   const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, model, desired.overlay);
   const locations = [
     ...listDataLocations(desired, folders),
@@ -104,7 +102,7 @@ export async function validateBackupGlobs(
     ...findUnmatchedInclusions(
       merged,
       desired.volumes.filter(({ external }) => external).map(({ key }) => key),
-      listDeclaredMounts(model).map(({ source }) => unescapeDollars(source)),
+      listMounts(model).map(({ source }) => source),
     ),
   ];
   const names = [...new Set(locations.map(formatSourceGlob))].sort();

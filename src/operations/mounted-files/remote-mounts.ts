@@ -19,7 +19,7 @@ export async function findControllerOnlyMount(
   const delivered = [getStacksDir(settings.stateDir), ...restored];
   const jobMounts = listContainerJobs(subject).flatMap((job) => listJobMounts(job, resolved.desired));
   const sources = [
-    ...listMountSources(await resolved.modelText()).map(({ path }) => path),
+    ...listMountSources(await resolved.project()).map(({ path }) => path),
     ...jobMounts.flatMap(({ source }) => source ?? []),
   ].filter((path) => delivered.every((root) => pathWithin(root, path) === null));
   for (const source of new Set(sources)) {

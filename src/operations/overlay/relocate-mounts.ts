@@ -1,6 +1,8 @@
 // The resolve stage that points mount sources at the overlay.
+
 import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
+import { parseProject } from '../../core/compose/project.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
@@ -57,7 +59,7 @@ export async function isPlacementCurrent(
 async function planLocations(resolution: Resolution, model: string): Promise<ReadonlyMap<string, string>> {
   const { deps, treeDir } = resolution;
   await requireOverlay(deps);
-  const sources = listMountSources(model)
+  const sources = listMountSources(parseProject(model))
     .filter(({ path }) => isWithin(path, treeDir))
     .map((source) => ({ ...source, path: relative(treeDir, source.path) }));
   const mounts = await findOverlayMounts(deps, resolution, sources);

@@ -99,7 +99,7 @@ async function checkReinstalledElsewhere(
   const query = { directory, written: {}, folder: directory, except: projectDir, limit: MAX_FILES_SEARCHED };
   const leftovers = (await files.listUntracked(query)).map((path) => join(directory, path));
   if (leftovers.length === 0) return null;
-  const sources = listMountSources(await resolved.modelText());
+  const sources = listMountSources(await resolved.project());
   const unmounted = leftovers.filter((file) => !sources.some(({ path }) => isWithin(file, resolve(path))));
   for (const { path, isWritable } of sources) {
     const to = resolve(path);

@@ -39,7 +39,7 @@ function push(files: Record<string, string | null>): void {
 /** The stack's mount sources, or the code with which it is refused. */
 async function sources(): Promise<readonly string[] | string | undefined> {
   const [stack] = await sim.evaluate();
-  if (stack?.kind === 'evaluated') return listMountSources(await stack.resolved.modelText()).map(({ path }) => path);
+  if (stack?.kind === 'evaluated') return listMountSources(await stack.resolved.project()).map(({ path }) => path);
   return stack?.kind === 'refused' ? stack.fault.code : stack?.diagnostics[0]?.code;
 }
 

@@ -1,4 +1,5 @@
 // Finds and rewrites the host paths that a resolved project mounts. Compose's spelling is kept, because it is hashed.
+import { type ComposeProject, listMounts } from '../../compose/project.ts';
 import { getRawField, parseRawJson, type RawValue, stringifyRawJson, toJs } from '../raw-json.ts';
 import { escapeGoJson } from '../secrets/token.ts';
 
@@ -8,13 +9,18 @@ export interface MountSource {
   readonly isWritable: boolean;
 }
 
-export function listMountSources(text: string): readonly MountSource[] {
-  const sources: MountSource[] = [];
-  rewriteMountSources(text, (source) => {
-    sources.push(source);
-    return undefined;
-  });
-  return sources;
+/** Lists what `rewriteMountSources` offers for relocation. */
+export function listMountSources(project: ComposeProject): readonly MountSource[] {
+  const toSource = (kind: MountSource['kind'], path = '', isWritable = false): MountSource[] =>
+    path.startsWith('/') ? [{ kind, path, isWritable }] : [];
+  return [
+    ...listMounts(project).flatMap((mount) =>
+      mount.type === 'bind' ? toSource('bind', mount.source, !mount.read_only) : [],
+    ),
+    ...Object.values(project.volumes ?? {}).flatMap((volume) => toSource('device', volume?.driver_opts?.device, true)),
+    ...Object.values(project.secrets ?? {}).flatMap(({ file }) => toSource('secret', file)),
+    ...Object.values(project.configs ?? {}).flatMap(({ file }) => toSource('config', file)),
+  ];
 }
 
 /** `relocate` returns the new path, or undefined to keep the source. */

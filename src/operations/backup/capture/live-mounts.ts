@@ -1,9 +1,8 @@
 // Lists what a stack's services mount. After a failed deploy the containers may mount more than the deployed revision.
+
 import { normalize } from 'node:path';
-import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
-import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
+import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
 import { trimSlashes } from '../../../core/state/bind-mounts.ts';
-import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 
 export interface LiveMount {
@@ -16,17 +15,12 @@ export interface LiveMount {
 }
 
 /** `model` is the deployed Compose model, which also covers the services that have no container now. */
-export function listLiveMounts(
-  desired: Desired,
-  model: string,
-  containers: readonly ObservedContainer[],
-): readonly LiveMount[] {
-  const declared = listDeclaredMounts(model).map(({ service, type, source, target, isReadOnly }) => ({
+export function listLiveMounts(model: ComposeProject, containers: readonly ObservedContainer[]): readonly LiveMount[] {
+  const declared = listMounts(model).map(({ service, type, source, named, target, read_only: isReadOnly }) => ({
     service,
     kind: type,
-    source:
-      type === 'volume' ? (desired.volumes.find(({ key }) => key === source)?.name ?? '') : unescapeDollars(source),
-    target: unescapeDollars(target),
+    source: named?.name ?? source,
+    target,
     isWritable: !isReadOnly,
   }));
   const observed = containers.flatMap(({ service, mounts }) =>

@@ -1,6 +1,7 @@
 // Decides for everything that a stack mounts whether a backup reads it. It stops nothing and reads no data.
 
 import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
@@ -45,12 +46,12 @@ export async function planCapture(
   skipped: readonly string[] = [],
 ): Promise<CapturePlan> {
   const { desired } = subject.resolved;
-  const model = await subject.resolved.modelText(signal);
+  const model = await subject.resolved.project(signal);
   const containers = desired.swarm ? [] : await observeProjectContainers(ctx, desired.project);
   // On Swarm, the files and folders of the repository become configs and secrets, so no node has such a path.
   const isSwarmFile = ({ kind, source }: LiveMount): boolean =>
     desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
-  const mounts = listLiveMounts(desired, model, containers).filter((mount) => !isSwarmFile(mount));
+  const mounts = listLiveMounts(model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const skipsMissing = purpose === 'safety' || ctx.deps.store.applied(subject.stack.name) === null;
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, signal };
@@ -145,7 +146,7 @@ const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly Moun
     isWritable && verdict ? [{ service, target, type, source, ...verdict }] : [],
   );
 
-function describeHostSecrets({ deps, subject }: CaptureInput, model: string): readonly string[] {
+function describeHostSecrets({ deps, subject }: CaptureInput, model: ComposeProject): readonly string[] {
   const isSealed = (path: string): boolean =>
     subject.resolved.hostFiles.some((file) => file.path === path && !leavesRepository(file.repositoryPath ?? ''));
   return listMountSources(model).flatMap(({ kind, path }) =>

@@ -236,7 +236,5 @@ function locateSource({ deps, subject }: CaptureInput, { type }: MountedPath, re
 async function isDeclared({ subject, signal }: CaptureInput, { type, hostPath, path }: MountedPath): Promise<boolean> {
   const { resolved } = subject;
   if (type === 'overlay-path') return resolved.desired.placement?.sources.some((mount) => mount.path === path) === true;
-  return listLiveMounts(resolved.desired, await resolved.modelText(signal), []).some(
-    ({ source }) => source === hostPath,
-  );
+  return listLiveMounts(await resolved.project(signal), []).some(({ source }) => source === hostPath);
 }

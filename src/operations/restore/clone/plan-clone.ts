@@ -2,6 +2,8 @@
 
 import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
+import { getAt } from '../../../core/json.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
@@ -81,7 +83,7 @@ export function toRestoreRequest(
 /** With `planned`, only the payloads that the restore uses count, because an override may have changed the mounts. */
 export function toArchivedData(
   manifest: Manifest,
-  planned?: { readonly plan: RestorePlan; readonly getModel: () => string },
+  planned?: { readonly plan: RestorePlan; readonly getModel: () => ComposeProject },
 ): ArchivedData {
   const used = planned && [...planned.plan.volumes, ...planned.plan.folders].map(({ payload }) => payload);
   const payloads = manifest.payloads
@@ -328,16 +330,10 @@ async function findFixedContainerName(ctx: OperationContext, { stack, revision, 
     const file = files.find((candidate) => candidate.path === path);
     if (file) texts.push(Buffer.from(await ctx.deps.source.blob(file.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8'));
   }
-  const documents = texts.map(
-    (text) =>
-      parseDocument('compose.yaml', text).parsed?.value as
-        | { readonly services?: Readonly<Record<string, { readonly container_name?: unknown } | null>> | null }
-        | null
-        | undefined,
-  );
+  const documents = texts.map((text) => parseDocument('compose.yaml', text).parsed?.value);
   return (
     fixed.find(({ name, containerName }) =>
-      documents.some((file) => file?.services?.[name]?.container_name === containerName),
+      documents.some((file) => getAt(file, ['services', name, 'container_name']) === containerName),
     ) ?? null
   );
 }

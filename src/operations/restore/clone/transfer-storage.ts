@@ -4,7 +4,7 @@
 import { dirname, join } from 'node:path';
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
-import { parseProject } from '../../../core/compose/project.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
 import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { formatSourceGlob, matchesAnyGlob } from '../../../core/spec/backup-selection.ts';
@@ -37,7 +37,7 @@ import { describeSharedData } from '../plan/shared-data.ts';
 export interface ArchivedData {
   readonly payloads: readonly Pick<PayloadRecord, 'kind' | 'name' | 'exclude'>[];
   /** The target's resolved model, once its restore is planned. */
-  readonly model?: string;
+  readonly model?: ComposeProject;
 }
 
 export interface Transfer {
@@ -247,7 +247,7 @@ async function checkUncarried(survey: Survey, route: Route, carried: readonly Ro
   const after =
     archived?.model === undefined
       ? uses.map((use) => ({ ...use, location: to }))
-      : listModelUses(parseProject(archived.model), { node, index: targetIndex });
+      : listModelUses(archived.model, { node, index: targetIndex });
   const isKept = isAbsolute && after.some(({ location }) => contains(location, from));
   if (isKept && operation === 'clone' && isWritten && isRunning(survey))
     return { obstacles: [describeSecondWriter(survey, route)] };

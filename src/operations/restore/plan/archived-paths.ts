@@ -1,12 +1,12 @@
 // Maps the archived folders and files to the places that a restore writes them to.
+
 import { dirname, join, relative } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
-import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
-import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { RestorePlan, StagedFolder } from '../../../state/records/restore-plan.ts';
@@ -37,7 +37,7 @@ export function findFolderPayload({ payloads }: Manifest, { kind, payload }: Sta
 export function listMountedPaths(
   { settings, hostFiles: { overlay }, state }: Dependencies,
   stack: string,
-  model: string,
+  model: ComposeProject,
 ): readonly { readonly path: string; readonly isReadOnly: boolean }[] {
   const tree = getTreeDir(settings.stateDir, stack);
   const pinned = [...readPins(state, stack).keys()];
@@ -47,9 +47,9 @@ export function listMountedPaths(
     if (path === undefined) return archivedHostPath(source);
     return leavesRepository(path) ? toOutsidePath(path) : path;
   };
-  return listDeclaredMounts(model)
+  return listMounts(model)
     .filter(({ type }) => type === 'bind')
-    .map(({ source, isReadOnly }) => ({ path: toPath(cleanPath(unescapeDollars(source))), isReadOnly }));
+    .map(({ source, read_only: isReadOnly = false }) => ({ path: toPath(cleanPath(source)), isReadOnly }));
 }
 
 /**
@@ -59,7 +59,7 @@ export function listMountedPaths(
 export async function withInnerMounts(
   deps: Dependencies,
   { stack }: ResolvedStack,
-  model: string,
+  model: ComposeProject,
   manifest: Manifest,
   folder: StagedFolder,
 ): Promise<StagedFolder> {

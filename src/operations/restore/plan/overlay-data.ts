@@ -1,8 +1,10 @@
 // Puts the data that an archived stack kept in the overlay back there, also on a controller that has no pins for it.
 // Other stacks may share that data, and the stack looks for it there once it follows git.
+
 import { join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
@@ -34,7 +36,7 @@ export function listOverlayOrigins(
   deps: Dependencies,
   { target, made, folders }: Planned,
   { mounts, spec }: Manifest,
-  model: string,
+  model: ComposeProject,
 ): readonly OverlayOrigin[] {
   if (!mounts) return [];
   const mounted = listMountedPaths(deps, target, model).map(({ path }) => stripGenerationPrefix(path));

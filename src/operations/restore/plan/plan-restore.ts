@@ -218,7 +218,7 @@ export async function planRestore(
   lines.push(...skipped);
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
   await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
-  const model = await evaluated.resolved.modelText(signal);
+  const model = await evaluated.resolved.project(signal);
   const restored = { stack: manifest.stack, target, made: synthetic, folders };
   const origins = listOverlayOrigins(deps, restored, manifest, model);
   const overlayPaths = await planOverlayPaths(deps, restored, origins);

@@ -139,7 +139,7 @@ export async function matchStaging(
         `skipping archived volume ${volume.anonymous ? volume.payload : volume.key}: the stack does not mount it`,
       );
   }
-  const model = await evaluated.resolved.modelText(signal);
+  const model = await evaluated.resolved.project(signal);
   const mounted = new Set(listMountedPaths(deps, evaluated.name, model).map(({ path }) => path));
   const folders: StagedFolder[] = [];
   for (const folder of staged.folders) {

@@ -1,5 +1,6 @@
 // The request and the plan of a restore.
 
+import type { ComposeProject } from '../../../core/compose/project.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { SpaceNeed } from './free-space.ts';
@@ -11,7 +12,7 @@ export type RestorePlanResult =
       readonly plan: RestorePlan;
       readonly desired: Desired;
       /** The resolved model, which mounts the staged data. It holds secrets, so it must not be printed with the rest. */
-      readonly getModel: () => string;
+      readonly getModel: () => ComposeProject;
       readonly origins: readonly OverlayOrigin[];
       /** Describes the restored data that git's version of the stack does not mount. */
       readonly droppedByGit: readonly string[];

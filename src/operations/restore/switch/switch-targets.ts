@@ -2,6 +2,7 @@
 
 import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { ComposeResource } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
@@ -37,14 +38,6 @@ export interface SwitchPlan {
   readonly unkept: readonly string[];
 }
 
-interface DeclaredVolume {
-  readonly name?: string;
-  readonly external?: unknown;
-  readonly driver?: string;
-  readonly driver_opts?: Readonly<Record<string, string>>;
-  readonly labels?: Readonly<Record<string, string>>;
-}
-
 export const retainedVolume = (stagedName: string): DataLocation => ({
   kind: 'volume',
   name: toRetainedVolumeName(stagedName),
@@ -78,8 +71,7 @@ export async function listSwitchTargets(
   const resolved = await ctx.resolver.resolve(stack, snapshot, signal, {
     generation: { volumes: {}, folders: staged.folders },
   });
-  const model = await resolved.modelText(signal);
-  const definitions = (JSON.parse(model) as { volumes?: Readonly<Record<string, DeclaredVolume>> }).volumes ?? {};
+  const model = await resolved.project(signal);
   const targets: SwitchTarget[] = [];
   const lines: string[] = [];
   const volumeObstacles = new Map<string, string>();
@@ -104,7 +96,7 @@ export async function listSwitchTargets(
     }
     const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
     if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
-    const create = defineVolume(getProjectName(plan.target), desired, definitions[volume.key] ?? {});
+    const create = defineVolume(getProjectName(plan.target), desired, model.volumes?.[volume.key] ?? {});
     const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
     if (obstacle === null) {
       targets.push(toVolumeTarget(volume, create, excluded));
@@ -174,16 +166,14 @@ const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume, excluded: rea
 });
 
 /** Defines the volume as Compose would create it. */
-function defineVolume(project: string, { key, name, hash }: DesiredVolume, definition: DeclaredVolume): NewVolume {
-  const decode = (values: Readonly<Record<string, string>> = {}) =>
-    Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value).replaceAll('$$', '$')]));
+function defineVolume(project: string, { key, name, hash }: DesiredVolume, definition: ComposeResource): NewVolume {
   return {
     kind: 'volume',
     name,
     driver: definition.driver ?? 'local',
-    driverOpts: decode(definition.driver_opts),
+    driverOpts: definition.driver_opts ?? {},
     labels: {
-      ...decode(definition.labels),
+      ...definition.labels,
       'com.docker.compose.project': project,
       'com.docker.compose.volume': key,
       'com.docker.compose.config-hash': hash,
