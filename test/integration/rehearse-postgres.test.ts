@@ -26,7 +26,7 @@ const declare = ({ postgres = 15, app = 1, migration = 'select 1' } = {}) => ({
   [`stacks/${STACK}/compose.yaml`]: `services:
   db:
     image: ${POSTGRES}:${postgres}
-    environment: { POSTGRES_HOST_AUTH_METHOD: trust }
+    environment: { POSTGRES_HOST_AUTH_METHOD: trust, PGDATA: /var/lib/postgresql/data }
     volumes: ["data:/var/lib/postgresql/data"]
     healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1h, start_period: 5m, start_interval: 1s }
   app:
@@ -43,7 +43,7 @@ const query = (sql) => docker('exec', DB, 'psql', '-qtA', '-U', 'postgres', '-c'
 const identifyDatabase = () => [inspect(DB).Id, inspect(DB).State.StartedAt];
 
 it('stops a major upgrade and a migration that fails on real rows, and deploys the corrected one', async () => {
-  ensurePostgresImages();
+  await ensurePostgresImages();
   const fleet = new Fleet();
   onTestFinished(() => fleet.dispose(), 120_000);
   const gitea = await startGitea();
@@ -112,8 +112,8 @@ it('stops a major upgrade and a migration that fails on real rows, and deploys t
     return body;
   }
 
-  const bump = push('postgres-16', declare({ postgres: 16 }));
-  await readReport(await repository.openPullRequest('postgres-16'), bump, /^failure: Rehearsal/);
+  const bump = push('postgres-18', declare({ postgres: 18 }));
+  await readReport(await repository.openPullRequest('postgres-18'), bump, /^failure: Rehearsal/);
   expect(listRehearsals()).toMatchObject([
     { revision: bump, log: expect.arrayContaining([expect.stringContaining(INCOMPATIBLE)]) },
   ]);

@@ -12,7 +12,8 @@ import { prepareAptSuite } from '../../versions/apt-suite.ts';
 const SUITE = 'bookworm';
 const RECIPE_LABEL = 'dev.windlass.recipe';
 /** Dependencies that only install scripts and unused tools need. */
-const UNNEEDED = /^(?:perl.*|libperl.*|lib.*-perl|debconf|dpkg|tar|usrmerge|init-system-helpers|libdb5\.3|libgdbm.*)$/;
+const UNNEEDED =
+  /^(?:perl.*|libperl.*|lib.*-perl|debconf|dpkg|tar|usrmerge|init-system-helpers|libdb5\.3|libgdbm.*|libllvm.*|libz3.*|locales|postgresql.*-common)$/;
 const UNNEEDED_PATHS = ['usr/share/doc', 'usr/share/man', 'usr/share/locale', 'usr/share/info', 'gconv'];
 
 export interface ImageRecipe {
@@ -26,6 +27,8 @@ export interface ImageRecipe {
   readonly files: Readonly<Record<string, string>>;
   /** Programs of this machine, by their path in the image. The function is called only for a build. */
   readonly programs?: Readonly<Record<string, () => string>>;
+  /** Changes the unpacked files. The function is called only for a build. */
+  readonly adjust?: (root: string) => void;
   /** Dockerfile instructions, as `docker import --change` accepts them. */
   readonly instructions: readonly string[];
 }
@@ -45,6 +48,7 @@ export async function ensureImage(recipe: ImageRecipe): Promise<void> {
     const root = join(work, 'root');
     await unpackPackages(work, root, ['busybox-static', ...recipe.packages]);
     await addFiles(root, recipe);
+    recipe.adjust?.(root);
     await linkBusybox(root);
     const archive = join(work, 'root.tar');
     const { id, folders } = recipe.user;
@@ -83,6 +87,9 @@ async function unpackPackages(work: string, root: string, packages: readonly str
 async function addFiles(root: string, { user, files, programs = {} }: ImageRecipe): Promise<void> {
   for (const folder of ['/tmp', '/root', ...user.folders]) await mkdir(join(root, folder), { recursive: true });
   await chmod(join(root, 'tmp'), 0o1777);
+  await rm(join(root, 'var/run'), { recursive: true, force: true });
+  await mkdir(join(root, 'var'), { recursive: true });
+  await symlink('../run', join(root, 'var/run'));
   const accounts = {
     '/etc/passwd': `root:x:0:0::/root:/bin/sh\n${user.name}:x:${user.id}:${user.id}::${user.home}:/bin/sh\n`,
     '/etc/group': `root:x:0:\n${user.name}:x:${user.id}:\n`,
