@@ -350,6 +350,22 @@ describe('source layout', () => {
     ['the encoding of tar headers', /\.write\('ustar/, ['core/archive/tar-writer.ts']],
     ['the reading of no_proxy', /\['no_proxy'\]|\.no_proxy\b/i, ['adapters/http/proxy.ts']],
     ['the check of CA files', /new X509Certificate\(|BEGIN CERTIFICATE/, ['adapters/http/credential-files.ts']],
+    [
+      // These show, mask or compare whole definitions. A decision reads a value through service-fields.ts.
+      'the reading of masked fields',
+      /\b(service|successor|before|after)\??\.fields\b|\{[^}]*\bfields\b[^}]*\}: (DesiredService|Definition)\b/,
+      [
+        'core/diff/fields.ts',
+        'core/diff/job-fixes.ts',
+        'core/plan/renames.ts',
+        'core/preview/rebase-desired.ts',
+        'core/render/carry-digests.ts',
+        'core/render/secrets/private-values.ts',
+        'core/state/service-fields.ts',
+        'core/takeover/compare-container.ts',
+        'operations/resolve/mask-model.ts',
+      ],
+    ],
     ['the queue of a semaphore', /waiting\.(push|add)\((resolve|wake)\)/, ['core/async/concurrency.ts']],
   ])('keeps %s in one place', (_job, pattern, allowed) => {
     expect(

@@ -1,6 +1,8 @@
 // Finds the networks that a container is not attached to as its service declares.
+
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { hasField, readSetting } from '../state/service-fields.ts';
 import type { Cause } from './change.ts';
 import type { ServiceContext } from './context.ts';
 
@@ -29,16 +31,12 @@ export function listBrokenAttachments(
 
 /** Docker 26 ignores the MAC address of a container that is connected after its creation. */
 export const hasFixedMacAddress = (desired: Desired, service: DesiredService, network: string): boolean =>
-  Boolean(service.fields['mac_address'] ?? readField(desired, service, network, 'mac_address'));
+  hasField(service, 'mac_address') || hasField(service, `networks.${findKey(desired, network)}.mac_address`);
 
-const readField = (
-  { networks }: Desired,
-  { fields }: DesiredService,
-  network: string,
-  field: string,
-): string | undefined => fields[`networks.${networks.find(({ name }) => name === network)?.key}.${field}`];
+const findKey = ({ networks }: Desired, network: string): string | undefined =>
+  networks.find(({ name }) => name === network)?.key;
 
-/** An IPv6 address has many spellings, and a masked one has none to compare. For those, any fixed one of the family counts. */
+/** An IPv6 address has many spellings, and an unknown one has none to compare. For those, any fixed one of the family counts. */
 function listLostAddresses(
   desired: Desired,
   service: DesiredService,
@@ -47,10 +45,10 @@ function listLostAddresses(
 ): readonly string[] {
   const actual = detail?.addresses?.[network];
   if (!actual) return [];
-  return ['ipv4_address', 'ipv6_address'].filter((field) => {
-    const declared = readField(desired, service, network, field);
-    if (!declared) return false;
+  return (['ipv4_address', 'ipv6_address'] as const).filter((field) => {
+    const declared = readSetting(service, `networks.${findKey(desired, network)}.${field}`);
+    if (declared === undefined) return false;
     if (field === 'ipv6_address') return !actual.some((address) => address.includes(':'));
-    return !actual.some((address) => (declared.startsWith('~') ? !address.includes(':') : address === declared));
+    return !actual.some((address) => (declared === null ? !address.includes(':') : address === declared));
   });
 }

@@ -3,6 +3,7 @@
 import { isSameDefinition } from '../render/desired-digest.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { readSetting } from '../state/service-fields.ts';
 import type { DiffInput } from './context.ts';
 import type { ObservedIndex } from './observed-index.ts';
 
@@ -42,7 +43,7 @@ export function isFinished(
   if (isSameDefinition(before, service) && context.applied?.roles[service.name] === 'completed') return true;
   if (container.stoppedByHand) return false;
   // This may also be a server that a reboot stopped, which the health check reports. Starting it could repeat a job.
-  if (service.fields['restart'] === 'no') return true;
+  if (readSetting(service, 'restart') === 'no') return true;
   // Without other evidence, a clean exit counts as completion unless the service was running after the last deploy.
   return context.applied?.roles[service.name] !== 'running';
 }

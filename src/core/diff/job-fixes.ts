@@ -1,6 +1,7 @@
 // Tells whether a newer commit corrects a job that is still running, or only follows it. A migration that is merely
 // slow must finish, but one that hangs must not hold up its own fix. A new image is what an ordinary update brings, so it
 // does not count.
+import type { ComposeProject } from '../compose/project.ts';
 import { flattenActions, type HookAction } from '../hook/action.ts';
 import { basename } from '../spec/repository-path.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
@@ -20,21 +21,14 @@ const describeService = ({ fields, oneShot }: DesiredService): string =>
 /** A one-shot may hang because of a service that it depends on, so a change to those counts too. */
 export function isOneShotFixed(
   name: string,
-  before: Files & { readonly desired: Desired },
+  before: Files & { readonly desired: Desired; readonly project: ComposeProject },
   after: Files & { readonly desired: Desired },
 ): boolean {
   return listDependencies(before.desired, name).some((service) => {
     const newer = after.desired.services.find((candidate) => candidate.name === service.name);
     if (!newer || describeService(newer) !== describeService(service)) return true;
-    const command = Object.entries(service.fields).filter(([path]) => /^(?:command|entrypoint)\b/.test(path));
-    return (
-      service.name === name &&
-      isScriptEdited(
-        command.map(([, word]) => word),
-        before,
-        after,
-      )
-    );
+    const { entrypoint, command } = before.project.services[name] ?? {};
+    return service.name === name && isScriptEdited([...(entrypoint ?? []), ...(command ?? [])], before, after);
   });
 }
 

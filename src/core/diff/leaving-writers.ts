@@ -1,8 +1,9 @@
 // Finds the containers that write to a service's data although the desired state does not share it with them.
+
 import { isWithin } from '../paths.ts';
-import { listServiceMounts } from '../state/bind-mounts.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { mayMountPath } from '../state/service-mounts.ts';
 import { RUNNING } from './containers.ts';
 
 type Mount = ObservedContainer['mounts'][number];
@@ -10,10 +11,7 @@ type Mount = ObservedContainer['mounts'][number];
 const usesStorage = (service: DesiredService, { kind, name, source }: Mount): boolean =>
   kind === 'volume'
     ? service.volumes.includes(name)
-    : kind === 'bind' &&
-      listServiceMounts(service).some(
-        (own) => own.source !== null && (isWithin(own.source, source) || isWithin(source, own.source)),
-      );
+    : kind === 'bind' && mayMountPath(service, (own) => isWithin(own, source) || isWithin(source, own));
 
 /** These must stop before `service` starts: their service was renamed or removed, or has handed its data over. */
 export function listLeavingWriters(

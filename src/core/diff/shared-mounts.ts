@@ -1,17 +1,17 @@
 // Compares the mounts that a container copied with `volumes_from: container:NAME` with those of that container now.
 // The copy is made at creation and outlives its source, so only a source with other mounts requires a new container.
+
 import type { DesiredService } from '../state/desired.ts';
-import { listServiceMounts } from '../state/desired-mounts.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { listSettings } from '../state/service-fields.ts';
+import { listServiceMounts } from '../state/service-mounts.ts';
 import { listAnonymousMounts } from './containers.ts';
 import { findExternalContainer } from './namespaces.ts';
 import type { ObservedIndex } from './observed-index.ts';
 
 /** Lists the external containers in `volumes_from`. */
-export const listMountProviders = ({ fields }: DesiredService): readonly string[] =>
-  Object.entries(fields).flatMap(([path, value]) =>
-    path.startsWith('volumes_from.') && value.startsWith('container:') ? [value.split(':')[1] ?? ''] : [],
-  );
+export const listMountProviders = (service: DesiredService): readonly string[] =>
+  listSettings(service, /^volumes_from\./).flatMap((value) => /^container:([^:]*)/.exec(value)?.[1] ?? []);
 
 /** Lists the external containers whose namespaces or volumes the service shares. */
 export const listJoinedContainers = (service: DesiredService): readonly string[] => [
@@ -29,7 +29,7 @@ export function findChangedMountProvider(
   container: ObservedContainer,
 ): string | undefined {
   // The service's own mounts win over shared ones, and a later provider over an earlier one.
-  const taken = new Set(listServiceMounts(service).map(({ destination }) => destination));
+  const taken = new Set(listServiceMounts(service).map(({ target }) => target));
   return listMountProviders(service).findLast((name) => {
     const provider = findExternalContainer(index, name);
     const shared = provider?.mounts.filter(({ destination }) => !taken.has(destination)) ?? [];

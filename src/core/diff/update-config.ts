@@ -1,6 +1,9 @@
 // Reads a service's `deploy.update_config`, and decides whether its containers can be replaced in batches.
+
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { hasField, readSetting } from '../state/service-fields.ts';
+import { listServiceMounts } from '../state/service-mounts.ts';
 import { hasPreStartHooks } from './compose-hooks.ts';
 import { listAnonymousMounts } from './containers.ts';
 
@@ -31,16 +34,13 @@ function parseGoDuration(text: string): number {
   return text.startsWith('-') ? 0 : Math.round(total);
 }
 
-const hasField = ({ fields }: DesiredService, pattern: RegExp): boolean =>
-  Object.keys(fields).some((path) => pattern.test(path));
-
 export const declaresUpdateConfig = (service: DesiredService): boolean =>
   hasField(service, /^deploy\.(update|rollback)_config\./);
 
 /** Returns null if the settings ask for what Compose does anyway: to stop and replace all containers together. */
 export function readUpdateConfig(service: DesiredService): UpdateConfig | null {
   if (!hasField(service, /^deploy\.update_config\./)) return null;
-  const read = (key: string): string | undefined => service.fields[`${PREFIX}${key}`];
+  const read = (key: string): string | undefined => readSetting(service, `${PREFIX}${key}`) ?? undefined;
   const order = read('order') === 'start-first' ? 'start-first' : 'stop-first';
   // As in Swarm, the default is 1, and 0 means all.
   const parallelism = Number(read('parallelism') ?? 1) || Math.max(1, service.replicas);
@@ -78,7 +78,7 @@ function findObstacle(
   const child = desired.services.find(({ parents }) => parents.includes(service.name));
   if (child) return `${child.name} shares a namespace or volumes with it`;
   const [anonymous] = [
-    ...listDeclaredAnonymousMounts(service),
+    ...listServiceMounts(service).flatMap((mount) => (mount.kind === 'volume' && !mount.name ? mount.target : [])),
     ...containers.filter((container) => container.service === service.name).flatMap(listAnonymousMounts),
   ];
   if (anonymous) return `a new container would not get the data of the anonymous volume at ${anonymous}`;
@@ -93,24 +93,17 @@ function findOverlapObstacle(service: DesiredService): string | null {
   if (service.containerName !== null) return 'it has a `container_name`';
   const port = service.ports.find(({ published }) => published !== 0);
   if (port) return `it publishes the fixed host port ${port.published}`;
-  const mode = service.fields['network_mode'] ?? '';
+  const mode = readSetting(service, 'network_mode') ?? '';
   if (/^(host$|container:)/.test(mode)) return `it uses \`network_mode: ${mode}\``;
   return hasField(service, /^(mac_address|networks\..+\.(ipv4_address|ipv6_address|mac_address))$/)
     ? 'it has a static IP or MAC address'
     : null;
 }
 
-const listDeclaredAnonymousMounts = ({ fields }: DesiredService): readonly string[] =>
-  Object.keys(fields).flatMap((path) => {
-    const mount = /^(volumes\.\d+)\.type$/.exec(path)?.[1];
-    const isAnonymous = mount && fields[path] === 'volume' && !fields[`${mount}.source`];
-    return isAnonymous ? [fields[`${mount}.target`] ?? ''] : [];
-  });
-
 /** Lists the settings of the service that are not honoured, each with the reason. */
 export function listUpdateWarnings(desired: Desired, service: DesiredService, seen = NOTHING_OBSERVED): string[] {
   if (desired.swarm) return [];
-  const read = (key: string): string | undefined => service.fields[`${PREFIX}${key}`];
+  const read = (key: string): string | undefined => readSetting(service, `${PREFIX}${key}`) ?? undefined;
   const config = readUpdateConfig(service);
   const obstacle = config && findObstacle(desired, service, config, seen);
   const warnings: string[] = [];

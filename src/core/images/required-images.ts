@@ -1,10 +1,13 @@
 // Lists the images that must be pulled or built before a diff can be applied.
+
 import type { StackDiff } from '../diff/change.ts';
 import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
 import { Fault } from '../fault.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import { formatImage, type ImagePin, type ImagePins, type ImageSelection } from '../state/image-pin.ts';
 import { LABELS } from '../state/labels.ts';
+import { listSettings, readPlatform } from '../state/service-fields.ts';
+import { listServiceMounts } from '../state/service-mounts.ts';
 import { findBuilder, findPinnedImage } from './pins.ts';
 
 export interface RequiredImages {
@@ -45,13 +48,13 @@ export function listRequiredImages(
         data: { image, service: service.name },
       });
     else if (!local || (service.pullPolicy === 'always' && diff.situation !== 'drift' && !pulled.has(image)))
-      pull.set(image, service.fields['platform']);
+      pull.set(image, readPlatform(service));
   };
   for (const service of desired.services) {
     if (!getsNewContainer(diff, service.name)) continue;
     const pin = pins[service.name];
     if (!pin) requireImage(service, service.image, service.build ? service : findBuilder(desired, service.image));
-    else if (!findPinnedImage(index, pin)) pull.set(requireDigest(service, pin), service.fields['platform']);
+    else if (!findPinnedImage(index, pin)) pull.set(requireDigest(service, pin), readPlatform(service));
     for (const image of listAuxiliaryImages(service)) {
       const builder = findBuilder(desired, image);
       if (builder || !findObservedImage(index, image)) requireImage(service, image, builder);
@@ -92,10 +95,7 @@ function requireDigest(service: DesiredService, pin: ImagePin): string {
 }
 
 /** Lists the images of `pre_start` hooks and `type: image` mounts, which Compose needs only after it stops a container. */
-function listAuxiliaryImages({ fields }: DesiredService): readonly string[] {
-  const isMount = (path: string): boolean =>
-    /^volumes\.\d+\.source$/.test(path) && fields[path.replace(/source$/, 'type')] === 'image';
-  return Object.entries(fields)
-    .filter(([path, value]) => (/^pre_start\.\d+\.image$/.test(path) || isMount(path)) && !value.startsWith('~'))
-    .map(([, image]) => image);
-}
+const listAuxiliaryImages = (service: DesiredService): readonly string[] => [
+  ...listServiceMounts(service).flatMap((mount) => (mount.kind === 'image' ? mount.name : [])),
+  ...listSettings(service, /^pre_start\./),
+];

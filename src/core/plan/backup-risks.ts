@@ -5,7 +5,7 @@ import { isIncludedInBackup } from '../spec/backup-selection.ts';
 import type { Backup } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
-import { listServiceMounts, type ServiceMount } from '../state/desired-mounts.ts';
+import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
 import { nextRunMs } from '../status/schedule.ts';
 import { readBackupSettings } from './setting-changes.ts';
 
@@ -56,14 +56,14 @@ function compareContents(before: Settings, after: Settings): readonly string[] {
   return [...excluded, ...running, ...dumps];
 }
 
-function isCovered(settings: Settings, desired: Desired, treeDir: string, mount: ServiceMount): boolean {
-  const { kind, name, source } = mount;
-  if (kind === 'volume') {
-    const volume = desired.volumes.find((candidate) => candidate.name === name);
+function isCovered(settings: Settings, desired: Desired, treeDir: string, mount: ContainerMount): boolean {
+  if (mount.kind === 'volume') {
+    const volume = desired.volumes.find((candidate) => candidate.name === mount.name);
     if (volume?.external) return settings.externalVolumes?.includes(volume.key) === true;
     return volume !== undefined && isIncludedInBackup(settings, { kind: 'volume', name: volume.key });
   }
-  if (kind !== 'bind') return false;
+  if (mount.kind !== 'bind') return false;
+  const source = mount.path;
   const root = [treeDir, desired.overlay?.directory].find((folder) => folder && isWithin(source, folder));
   if (!root) return (settings.hostPaths ?? []).some((path) => isWithin(source, posix.resolve(path)));
   const path = posix.relative(root, source);
@@ -79,9 +79,9 @@ function listCoverage({ stack, desired }: BackedUpStack, treeDir: string): Reado
       listServiceMounts(service)
         .filter(({ isWritable }) => isWritable)
         .map((mount) => [
-          `${mount.destination} of ${service.name}`,
+          `${mount.target} of ${service.name}`,
           mount.kind === 'volume' && mount.name === ''
-            ? isIncludedInBackup(settings, { kind: 'anonymous', name: `${service.name}:${mount.destination}` })
+            ? isIncludedInBackup(settings, { kind: 'anonymous', name: `${service.name}:${mount.target}` })
             : isCovered(settings, desired, treeDir, mount),
         ]),
     ),

@@ -2,8 +2,8 @@
 import type { Change } from '../diff/change.ts';
 import { indexObserved, type ObservedIndex } from '../diff/observed-index.ts';
 import type { Desired } from '../state/desired.ts';
-import { listServiceMounts } from '../state/desired-mounts.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { listServiceMounts } from '../state/service-mounts.ts';
 
 export interface PlannedChanges {
   readonly desired: Desired;
@@ -46,7 +46,13 @@ export function predictContainers(
             name: service.containerName ?? change.name,
             project: desired.project,
             service: service.name,
-            mounts: listServiceMounts(service).filter(({ name, source }) => name !== '' || source.startsWith('/')),
+            mounts: listServiceMounts(service).flatMap(({ target: destination, ...mount }) => {
+              const [name, source] = [
+                mount.kind === 'volume' ? mount.name : '',
+                mount.kind === 'bind' ? mount.path : '',
+              ];
+              return name || source ? { kind: mount.kind, name, source, destination } : [];
+            }),
           };
       const detail = base.detail && { ...base.detail, startedAt: AFTER_EVERY_START };
       containers.set(change.id ?? base.id, { ...base, state: 'running', detail });

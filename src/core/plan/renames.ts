@@ -2,7 +2,7 @@
 // that resemble each other.
 import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
-import { listServiceMounts } from '../state/desired-mounts.ts';
+import { listServiceMounts } from '../state/service-mounts.ts';
 
 /** Returns the removed stacks that the new one resembles most. There are several only if they are equally alike. */
 export function findFormerStacks(desired: Desired, removed: readonly Applied[]): readonly Applied[] {
@@ -56,9 +56,9 @@ const hasSameImage = (before: DesiredService, after: DesiredService): boolean =>
 const getRepository = (image: string): string => image.replace(/@.*$/, '').replace(/:[^/]*$/, '');
 
 function sharesTarget(before: DesiredService, after: DesiredService): boolean {
-  const targets = new Set(listServiceMounts(after).map(({ destination }) => destination));
+  const targets = new Set(listServiceMounts(after).map(({ target }) => target));
   // A host socket or a read-only file, such as /etc/localtime, is mounted by all kinds of services.
   return listServiceMounts(before).some(
-    ({ destination, isWritable }) => isWritable && !destination.endsWith('.sock') && targets.has(destination),
+    ({ target, isWritable }) => isWritable && !target.endsWith('.sock') && targets.has(target),
   );
 }

@@ -97,6 +97,8 @@ function rebaseService(versions: Versions<DesiredService>, { deployed }: RebaseF
   const rebased: DesiredService = {
     ...mergeProperties(versions),
     fields: rebaseFields(select(versions, 'fields'), deployedFields),
+    // What the real state masks stays unknown to a branch.
+    exact: proposed.exact ?? {},
     mounts: rebaseList(
       select(versions, 'mounts'),
       ({ target }) => target,

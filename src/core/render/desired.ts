@@ -1,4 +1,5 @@
 // Builds a stack's desired state from the output of `docker compose config --format json`.
+
 import type {
   Desired,
   DesiredNetwork,
@@ -8,6 +9,7 @@ import type {
   Resources,
 } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
+import { isSetting } from '../state/service-fields.ts';
 import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
@@ -62,12 +64,13 @@ export const mayBeSecret = (text: string, secretValues: readonly string[]): bool
  * Flattens a service to `path → value`, so that a plan can show which key changed. Possible secrets become salted
  * digests.
  */
-export function flattenService(
+function flattenService(
   service: ComposeJson,
   salt: string,
   secretValues: readonly string[] = [],
-): Record<string, string> {
+): Pick<DesiredService, 'fields' | 'exact'> {
   const fields: Record<string, string> = {};
+  const exact: Record<string, string> = {};
   const mask = (text: string) => `~${digestParts(salt, text).slice(0, 12)}`;
   const walk = (value: unknown, path: string, secret: boolean): void => {
     if (value === null || value === undefined) return;
@@ -79,11 +82,12 @@ export function flattenService(
     }
     const text = String(value);
     fields[path] = secret || mayBeSecret(text, secretValues) ? mask(text) : text.slice(0, MAX_FIELD_LENGTH);
+    if (fields[path] !== text && isSetting(path)) exact[path] = text;
   };
   const { depends_on: _order, profiles: _profiles, pull_policy: _pull, scale: _scale, ...rest } = service;
   walk(rest, '', false);
   for (const path of Object.keys(fields)) if (path.endsWith(`labels.${LABELS.content}`)) delete fields[path];
-  return fields;
+  return Object.keys(exact).length > 0 ? { fields, exact } : { fields };
 }
 
 function readPorts(service: ComposeJson): PublishedPort[] {
@@ -190,7 +194,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
           condition: rule?.condition ?? 'service_started',
           ...(rule?.restart === true ? { restart: true as const } : {}),
         })),
-        fields: flattenService(service, context.salt, secretValues),
+        ...flattenService(service, context.salt, secretValues),
       } satisfies DesiredService;
     });
   const networks: DesiredNetwork[] = Object.entries<ComposeJson>(model.networks ?? {}).map(([key, network]) => ({

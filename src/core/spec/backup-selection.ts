@@ -1,7 +1,7 @@
 // Matches the globs of the backup settings against volumes and mounted folders.
 
 import { isWithin } from '../paths.ts';
-import { trimSlashes } from '../state/bind-mounts.ts';
+import { trimSlashes } from '../state/service-mounts.ts';
 import { matchGlob } from './glob.ts';
 import type { Backup, BackupConfig } from './kinds/backup.ts';
 

@@ -130,9 +130,11 @@ export interface DesiredService {
   }[];
   /**
    * The definition flattened to `path → value`, for showing changed keys. Possible secrets are salted digests that
-   * start with `~`.
+   * start with `~`. Decisions read it only through service-fields.ts.
    */
   readonly fields: Readonly<Record<string, string>>;
+  /** The mount paths and other settings that `fields` masks or cuts. Absent if there are none. Never print it. */
+  readonly exact?: Readonly<Record<string, string>>;
 }
 
 /** Numeric owner and mode of a volume's root, from the ownership suffix `:perm:uid:gid`. */

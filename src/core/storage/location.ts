@@ -27,6 +27,7 @@ export interface VolumeLocation extends Host, VolumeBacking {
 /** A folder or file. */
 export interface PathLocation extends Host {
   readonly kind: 'path';
+  /** Empty if it is not known, which counts as data. */
   readonly path: string;
 }
 
@@ -67,7 +68,7 @@ export const isAnonymous = (location: Location): boolean =>
 
 /** Returns null for a volume that the engine stores itself. */
 export function getHostPath(location: Location): string | null {
-  if (location.kind === 'path') return location.path;
+  if (location.kind === 'path') return location.path || null;
   return location.device === undefined ? null : cleanPath(join(location.device, location.subpath ?? ''));
 }
 
@@ -85,7 +86,10 @@ function isOnSameHost(a: Location, b: Location): boolean {
   return a.node === b.node && (a.swarmNode === undefined || b.swarmNode === undefined || a.swarmNode === b.swarmNode);
 }
 
-const isUnnamed = (location: Location): boolean => location.kind === 'volume' && location.name === '';
+export const isUnknownPath = (location: Location): boolean => location.kind === 'path' && location.path === '';
+
+export const isUnnamed = (location: Location): boolean =>
+  (location.kind === 'path' ? location.path : location.name) === '';
 
 /** The path of `inner` below `outer`: '' if they are the same, and null if `outer` does not contain it. */
 export function findPathWithin(outer: Location, inner: Location): string | null {
@@ -109,7 +113,7 @@ export function descend(location: Location, path: string): Location {
 /** For example `/srv/photos`, `volume shop_data` or `volume shop_data on worker2`. The configured node is left out. */
 export function formatLocation(location: Location): string {
   const host = location.swarmNode === undefined || getShare(location) !== undefined ? '' : ` on ${location.swarmNode}`;
-  if (location.kind === 'path') return `${location.path}${host}`;
+  if (location.kind === 'path') return `${location.path || 'a folder whose path is not recorded'}${host}`;
   const { name, subpath, device, share } = location;
   const volume = name === '' ? 'an anonymous volume' : `${isAnonymousName(name) ? 'anonymous ' : ''}volume ${name}`;
   const backing = device ?? share;

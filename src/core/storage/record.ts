@@ -1,6 +1,6 @@
 // What Windlass remembers of a stack's storage: the mounts that it last saw, and the data that has dropped out of them.
 import type { Finding } from './compare-storage.ts';
-import { formatLocation, isSameLocation, type Location } from './location.ts';
+import { formatLocation, isSameLocation, isUnnamed, type Location } from './location.ts';
 import type { Use } from './uses.ts';
 
 export interface RecordedUse extends Use {
@@ -55,10 +55,9 @@ export function describeFinding(
 
 type Where = Pick<Use, 'service' | 'target' | 'location'>;
 
-/** An anonymous volume without a known name is told by its mount. */
+/** Storage without a known name is told by its mount. */
 export function isSameData(a: Where, b: Where): boolean {
-  const isUnnamed = ({ location }: Where): boolean => location.kind === 'volume' && location.name === '';
-  return isUnnamed(a) && isUnnamed(b)
+  return isUnnamed(a.location) && isUnnamed(b.location)
     ? a.service === b.service && a.target === b.target
     : isSameLocation(a.location, b.location);
 }

@@ -3,12 +3,12 @@ import { listProjectContainers } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import { isStrictlyWithin } from '../paths.ts';
 import type { Desired } from '../state/desired.ts';
-import { listServiceMounts } from '../state/desired-mounts.ts';
+import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
 import { getNodeName } from '../state/stack-id.ts';
 import { getHostname } from '../swarm/constraints.ts';
 import type { ObservedSwarm, SwarmTask } from '../swarm/objects.ts';
 import { listLiveTasks, listStackServices } from '../swarm/stack-objects.ts';
-import { descend, isAnonymous, isSameLocation } from './location.ts';
+import { descend, isAnonymous, isSameLocation, isUnknownPath, type Location } from './location.ts';
 import { isVolume, type RecordedUse } from './record.ts';
 import { listContainerUses, listTaskUses, locateMount, type Use } from './uses.ts';
 
@@ -72,19 +72,35 @@ export function mergeUses(observed: readonly Use[], recorded: readonly RecordedU
 /** The mounts of a stored definition. They stand in where Windlass has neither containers nor a record of them. */
 export function listDefinedUses({ stack, services }: Desired, index?: ObservedIndex): readonly Use[] {
   const host = { node: getNodeName(stack) };
+  const locate = (mount: ContainerMount): readonly Location[] => {
+    if (mount.kind === 'unknown') return [{ kind: 'path', ...host, path: '' }];
+    if (mount.kind === 'bind') return locateMount(host, { type: 'bind', source: mount.path });
+    return mount.kind === 'volume' ? locateMount(host, { ...mount, type: 'volume', source: mount.name }, index) : [];
+  };
   return services.flatMap((service) =>
-    listServiceMounts(service)
-      // A path that may contain a secret is stored as a digest.
-      .filter(({ kind, source }) => kind !== 'bind' || source.startsWith('/'))
-      .flatMap(({ kind, name, source, destination, isWritable }) =>
-        locateMount(host, { type: kind, source: name || source }, index).map((location) => ({
-          service: service.name,
-          target: destination,
-          location,
-          isWritable,
-        })),
-      ),
+    listServiceMounts(service).flatMap((mount) =>
+      locate(mount).map((location) => ({
+        service: service.name,
+        target: mount.target,
+        location,
+        isWritable: mount.isWritable,
+      })),
+    ),
   );
+}
+
+/** All that is known of a stack's mounts. The engine counts first, then the record, and the definition fills the gaps. */
+export function listKnownUses(desired: Desired, recorded: readonly Use[] = [], index?: ObservedIndex): readonly Use[] {
+  const { observed, absent } = mergeUses(index ? listObservedUses(desired, index) : [], recorded);
+  const seen = [...observed, ...absent];
+  // A service that the engine has shown has no further storage, as its other mounts are sockets or memory.
+  const shown = [...seen, ...(index ? listProjectContainers(index, desired.project) : [])].map(
+    ({ service }) => service,
+  );
+  const isGap = ({ service, target, location }: Use): boolean =>
+    !(isUnknownPath(location) && shown.includes(service)) &&
+    !seen.some((use) => use.service === service && use.target === target);
+  return [...seen, ...listDefinedUses(desired, index).filter(isGap)];
 }
 
 /** The writers of other Compose projects on the node. */

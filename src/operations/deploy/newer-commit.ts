@@ -40,7 +40,8 @@ export function trackNewerCommit(run: DeployRun, evaluated: EvaluatedStack, ctx:
           .forStack(evaluated.stack)
           .resolver.resolve(stack, snapshot, ctx.signal)
           .catch(() => null);
-        const before = { desired: evaluated.resolved.desired, files: evaluated.stack.files };
+        const project = await evaluated.resolved.project(ctx.signal).catch(() => ({ services: {} }));
+        const before = { desired: evaluated.resolved.desired, project, files: evaluated.stack.files };
         if (resolved && isOneShotFixed(service, before, { desired: resolved.desired, files: stack.files })) return true;
       }
       reportJob(`service ${service}`, `push a change to its command or run \`docker stop ${container}\``);

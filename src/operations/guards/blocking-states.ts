@@ -1,9 +1,10 @@
 // Detects the states in which a stack belongs to a request or restore, or has been replaced by one.
+
 import type { FaultCode, FaultData } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isClaimed } from '../../core/request/lifecycle.ts';
-import { listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { mayMountPath } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
@@ -116,9 +117,7 @@ function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject)
     if (getNodeName(restored) !== getNodeName(stack)) continue;
     const location = locations.find((name) =>
       desired.services.some(
-        (service) =>
-          service.volumes.includes(name) ||
-          listServiceMounts(service).some(({ source }) => source !== null && isWithin(source, name)),
+        (service) => service.volumes.includes(name) || mayMountPath(service, (path) => isWithin(path, name)),
       ),
     );
     if (location === undefined) continue;

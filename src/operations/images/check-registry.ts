@@ -7,6 +7,7 @@ import { getRepository, isSameReference, readAppliedImages } from '../../core/im
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
+import { readPlatform } from '../../core/state/service-fields.ts';
 import { isDue } from '../../core/status/schedule.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
@@ -130,7 +131,7 @@ async function pullByDigest(
   let index = await observer.observe('known');
   if (!findObservedImage(index, digest)) {
     const deadline = AbortSignal.any([signal, AbortSignal.timeout(PULL_DEADLINE_MS)]);
-    await deps.engine.pull(digest, deadline, service.fields['platform']);
+    await deps.engine.pull(digest, deadline, readPlatform(service));
     index = await observer.observe('known');
   }
   const image = findObservedImage(index, digest);

@@ -10,7 +10,7 @@ export function abandonStack(ctx: OperationContext, applied: Applied, signal: Ab
   const { state, redact } = ctx.deps;
   const { stack, revision, desired } = applied;
   return withStackRun(ctx.deps, { operation: 'prune', stack }, { signal, outermost: true }, async (_signal, run) => {
-    const data = await listNodeData((node) => ctx.forNode(node).deps, applied);
+    const data = await listNodeData(state, (node) => ctx.forNode(node).deps, applied);
     run.start({ operation: 'uninstall', trigger: 'prune', revision, digest: desired.digest });
     if (data.length > 0) state.stack.leftData.put(stack, data.map(redact));
     state.clearStack(stack, 'uninstall');

@@ -1,9 +1,9 @@
 // Finds the files that both a service and git have changed, before a deploy touches anything.
 import { basename, join } from 'node:path';
 import { asFault, Fault } from '../../core/fault.ts';
-import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { isUpToDate, parseLine } from '../../core/state/file-record.ts';
+import { findWritableTargets, listContainerMounts } from '../../core/state/service-mounts.ts';
 import type { FileConflict, FilesInput } from '../../ports/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findControllerOnlyMount } from './remote-mounts.ts';
@@ -42,7 +42,7 @@ async function findRenames(
   if (!applied || Object.keys(before).every((path) => wanted.has(path))) return [];
   const listTargets = ({ services }: Desired, path: string): readonly string[] =>
     services.flatMap((service) =>
-      findWritableTargets(listServiceMounts(service), join(directory, path)).map(
+      findWritableTargets(listContainerMounts(service), join(directory, path)).map(
         (target) => `${service.name}:${target}`,
       ),
     );

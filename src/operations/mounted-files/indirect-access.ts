@@ -114,8 +114,8 @@ const listPlannedUses = (planned: PlannedStack, project: ComposeProject): readon
 const listJobUses = (planned: PlannedStack): readonly Use[] =>
   listContainerJobs(planned)
     .flatMap((job) => listJobMounts(job, planned.desired))
-    .flatMap(({ source, readOnly }) =>
-      source === null ? [] : { path: source, isWritable: !readOnly, container: null },
+    .flatMap((mount) =>
+      mount.kind === 'bind' ? { path: mount.path, isWritable: mount.isWritable, container: null } : [],
     );
 
 /** Only the containers of confined stacks count: the others need no link to reach the host. */

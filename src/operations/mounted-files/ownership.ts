@@ -1,10 +1,16 @@
 // Which tracked files belong to a service once they change. A file stays the service's after its mount is dropped or
 // made read-only, so the store lists the files that a container can write to or has written to.
+
 import { join, relative } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
-import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import { getRealSource } from '../../core/state/desired.ts';
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
+import {
+  findWritableTargets,
+  listBindSources,
+  listContainerMounts,
+  listWritableSources,
+} from '../../core/state/service-mounts.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { WritableFiles } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -26,7 +32,7 @@ function loadWasWritable(
 ): (path: string) => boolean {
   const recorded = new Set(state.stack.writableFiles.get(stack)?.paths);
   const written = store.written(stack);
-  const deployed = store.applied(stack)?.desired.services.map(listServiceMounts) ?? [];
+  const deployed = store.applied(stack)?.desired.services.map(listContainerMounts) ?? [];
   return (path) => {
     const known = parseLine(written[path] ?? '');
     return (
@@ -45,10 +51,7 @@ export async function loadOwnership(
 ): Promise<(path: string) => FileOwnership> {
   const { stack, resolved } = subject;
   const containers = await followTrackedLinks(source, stack, directory, listStackMounts(subject));
-  const innermostFirst = containers
-    .flat()
-    .flatMap((mount) => mount.source ?? [])
-    .sort((a, b) => b.length - a.length);
+  const innermostFirst = listBindSources(containers.flat()).sort((a, b) => b.length - a.length);
   const contents = resolved.desired.services.flatMap((service) => service.mounts);
   // A reconcile that finds no changed file never asks, and then reads nothing from the store.
   let wasWritable: ((path: string) => boolean) | undefined;
@@ -69,9 +72,9 @@ export async function loadOwnership(
 export function areWritableFilesRecorded({ state, settings }: Dependencies, subject: ResolvedStack): boolean {
   const { stack, resolved } = subject;
   const directory = getTreeDir(settings.stateDir, stack.name);
-  const hasWritableMount = listStackMounts(subject)
-    .flat()
-    .some(({ source, readOnly }) => !readOnly && source !== null && isWithin(source, directory));
+  const hasWritableMount = listWritableSources(listStackMounts(subject).flat()).some((source) =>
+    isWithin(source, directory),
+  );
   return !hasWritableMount || state.stack.writableFiles.get(stack.name)?.digest === resolved.desired.digest;
 }
 

@@ -1,6 +1,8 @@
 // Refuses a bind mount that would be an empty folder on a remote node, because its source is only on the controller.
+
 import { Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import { listBindSources } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../stack-paths.ts';
@@ -20,7 +22,7 @@ export async function findControllerOnlyMount(
   const jobMounts = listContainerJobs(subject).flatMap((job) => listJobMounts(job, resolved.desired));
   const sources = [
     ...listMountSources(await resolved.project()).map(({ path }) => path),
-    ...jobMounts.flatMap(({ source }) => source ?? []),
+    ...listBindSources(jobMounts),
   ].filter((path) => delivered.every((root) => pathWithin(root, path) === null));
   for (const source of new Set(sources)) {
     if ((await sides.node.stat(source)) !== null) continue;

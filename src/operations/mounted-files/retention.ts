@@ -1,10 +1,12 @@
 // Keeps what old containers have mounted until a deploy has succeeded. A bind mount is tied to an inode, so a folder that
 // is removed stays empty for its containers even when it is created again.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { type Desired, listSources } from '../../core/state/desired.ts';
 import { parseLine } from '../../core/state/file-record.ts';
+import { listBindSources } from '../../core/state/service-mounts.ts';
 import type { Written } from '../../ports/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -40,10 +42,10 @@ export function planRetention(
   if (obsolete.length === 0) return { kept: {}, emptied: {}, folders: [], lost: [] };
 
   const directory = getTreeDir(settings.stateDir, name);
-  const inTree = (sources: readonly (string | null)[]): string[] => [
-    ...new Set(sources.flatMap((source) => pathWithin(directory, source ?? '') ?? [])),
+  const inTree = (sources: readonly string[]): string[] => [
+    ...new Set(sources.flatMap((source) => pathWithin(directory, source) ?? [])),
   ];
-  const declared = listStackMounts(evaluated).flatMap((mounts) => mounts.map(({ source }) => source));
+  const declared = listStackMounts(evaluated).flatMap(listBindSources);
   const current = inTree([...declared, ...listContentSources(resolved.desired)]);
   const containers = listProjectContainers(index, resolved.desired.project);
   // The engine reports a link as the source, and only the applied record knows where it led.

@@ -9,9 +9,9 @@ import type { HookPhase } from '../../core/hook/phase.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
-import { type ContainerMount, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
+import { type ContainerMount, listContainerMounts, trimSlashes } from '../../core/state/service-mounts.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -49,16 +49,16 @@ export function listJobMounts(job: ContainerJob, desired: Desired): readonly Con
   return (confineJob(desired, job).volumes ?? [])
     .flatMap((text) => parseJobMount(text) ?? [])
     .map(({ kind, source, target, readOnly }) => ({
-      source: kind === 'bind' ? trimSlashes(locateBindSource(desired, source)) : null,
+      ...(kind === 'bind' ? { kind, path: trimSlashes(locateBindSource(desired, source)) } : { kind: 'other' }),
       target: trimSlashes(target),
-      readOnly,
+      isWritable: !readOnly,
     }));
 }
 
 export function listStackMounts(subject: ResolvedStack): StackMounts {
   const { desired } = subject.resolved;
   return [
-    ...desired.services.map(listServiceMounts),
+    ...desired.services.map(listContainerMounts),
     ...listContainerJobs(subject).map((job) => listJobMounts(job, desired)),
   ];
 }
@@ -75,12 +75,12 @@ export async function followTrackedLinks(
     .map(({ path, oid }) => ({ path: join(directory, path), oid }));
   if (links.length === 0) return containers;
   const follow = async (mount: ContainerMount, hops: number): Promise<ContainerMount> => {
-    const { source, readOnly } = mount;
-    if (source === null || readOnly || hops === MAX_LINK_HOPS) return mount;
+    if (mount.kind !== 'bind' || !mount.isWritable || hops === MAX_LINK_HOPS) return mount;
+    const source = mount.path;
     const link = links.find(({ path }) => isWithin(source, path));
     if (!link) return mount;
     const target = Buffer.from(await git.blob(link.oid, MAX_PROJECT_FILE_BYTES)).toString();
-    return follow({ ...mount, source: resolve(dirname(link.path), target) + source.slice(link.path.length) }, hops + 1);
+    return follow({ ...mount, path: resolve(dirname(link.path), target) + source.slice(link.path.length) }, hops + 1);
   };
   return Promise.all(containers.map((mounts) => Promise.all(mounts.map((mount) => follow(mount, 0)))));
 }

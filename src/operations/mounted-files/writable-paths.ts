@@ -4,6 +4,8 @@ import { relative } from 'node:path';
 import { listMounts } from '../../core/compose/project.ts';
 import { createsHostPath } from '../../core/hook/mount.ts';
 import { isWithin } from '../../core/paths.ts';
+import { hasField } from '../../core/state/service-fields.ts';
+import { listWritableSources } from '../../core/state/service-mounts.ts';
 import type { NumericUser, WritablePath } from '../../ports/files.ts';
 import { listContainerJobs, listJobMounts, listStackMounts, type ResolvedStack } from './stack-mounts.ts';
 
@@ -26,11 +28,12 @@ export async function listWritablePaths(
     if (source && isWithin(source, directory))
       paths.push({ path: relative(directory, source), user, createsFolder: mayCreate && user !== null });
   };
-  for (const { source, readOnly } of listStackMounts(subject).flat()) if (!readOnly) add(source, null, false);
+  for (const source of listWritableSources(listStackMounts(subject).flat())) add(source, null, false);
 
   const jobs = listContainerJobs(subject);
   // Reading the model can cost a Compose call.
-  if (!resolved.desired.services.some(({ fields }) => 'user' in fields) && !jobs.some(({ user }) => user)) return paths;
+  if (!resolved.desired.services.some((service) => hasField(service, 'user')) && !jobs.some(({ user }) => user))
+    return paths;
   const project = await resolved.project(signal);
   const addService = (name: string, user: NumericUser | null): void => {
     for (const mount of listMounts(project, name))
@@ -40,7 +43,7 @@ export async function listWritablePaths(
   for (const job of jobs) {
     const user = parseUser(job.user ?? project.services[job.service ?? '']?.user);
     if (job.volumes === null) addService(job.service ?? '', user);
-    for (const { source, readOnly } of listJobMounts(job, resolved.desired)) if (!readOnly) add(source, user, true);
+    for (const source of listWritableSources(listJobMounts(job, resolved.desired))) add(source, user, true);
   }
   return paths;
 }

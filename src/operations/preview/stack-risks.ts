@@ -1,13 +1,14 @@
 // Finds the risks that `windlass plan` and the plan of a pull request have in common.
+
 import { listHostAccess } from '../../core/host-access/compose-access.ts';
 import { describeHostAccess } from '../../core/host-access/host-access.ts';
 import { listJobAccess } from '../../core/host-access/job-access.ts';
 import { type Risk, toRisks } from '../../core/plan/review.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import { listServiceMounts, type ServiceMount } from '../../core/state/desired-mounts.ts';
-import { formatLocation, isHostResource } from '../../core/storage/location.ts';
+import { formatLocation } from '../../core/storage/location.ts';
 import type { LeftBehind } from '../../core/storage/record.ts';
+import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
@@ -48,9 +49,9 @@ export const listDataRisks = (entries: readonly Pick<LeftBehind, 'kind' | 'servi
     ),
   );
 
-export function listRemovalRisks({ services }: Desired): readonly Risk[] {
-  const holdsData = ({ kind, source, isWritable }: ServiceMount): boolean =>
-    isWritable && (kind === 'volume' || (kind === 'bind' && !isHostResource(source)));
-  const names = services.filter((service) => listServiceMounts(service).some(holdsData)).map(({ name }) => name);
+export function listRemovalRisks(desired: Desired): readonly Risk[] {
+  const names = [
+    ...new Set(listDefinedUses(desired).flatMap(({ service, isWritable }) => (isWritable ? service : []))),
+  ];
   return toRisks('data', names.length === 0 ? [] : [`the data of ${names.join(', ')}, which is no longer backed up`]);
 }

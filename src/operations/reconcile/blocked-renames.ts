@@ -4,7 +4,7 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import { listServiceMounts } from '../../core/state/desired-mounts.ts';
+import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import { filterByNode } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from '../resolve/evaluated-stack.ts';

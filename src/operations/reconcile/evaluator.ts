@@ -309,22 +309,14 @@ export class StackEvaluator {
     const { stack, snapshot } = evaluated;
     const resolved =
       evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
-    return {
-      ...(await this.#compare(stack, snapshot, resolved, evaluated.images, index)),
-      rolledBackFrom: evaluated.rolledBackFrom,
-      allowedLoss: evaluated.allowedLoss,
-    };
+    return this.#compareAgain({ ...evaluated, resolved, index });
   }
 
   /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
   async mintSecrets(evaluated: EvaluatedStack, signal: AbortSignal): Promise<EvaluatedStack> {
     const { stack, snapshot } = evaluated;
     const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
-    return {
-      ...(await this.#compare(stack, snapshot, resolved, evaluated.images, evaluated.index)),
-      rolledBackFrom: evaluated.rolledBackFrom,
-      allowedLoss: evaluated.allowedLoss,
-    };
+    return this.#compareAgain({ ...evaluated, resolved });
   }
 
   /** Evaluates the stack again after the builds of `images` have taken their earlier digests, so that their pins apply again. */
@@ -335,10 +327,13 @@ export class StackEvaluator {
     const deployed = Object.entries(selectStackImages(this.#deps, stack, resolved.desired, index, {}).pins);
     const kept = deployed.filter(([, { reference }]) => images.some((image) => isSameReference(image, reference)));
     const selection = { ...evaluated.images, pins: { ...evaluated.images.pins, ...Object.fromEntries(kept) } };
-    return {
-      ...(await this.#compare(stack, snapshot, resolved, selection, index)),
-      rolledBackFrom: evaluated.rolledBackFrom,
-    };
+    return this.#compareAgain({ ...evaluated, resolved, images: selection, index });
+  }
+
+  /** What was decided for the deploy holds for all its later evaluations. */
+  async #compareAgain(evaluated: EvaluatedStack): Promise<EvaluatedStack> {
+    const { stack, snapshot, resolved, images, index, rolledBackFrom, allowedLoss } = evaluated;
+    return { ...(await this.#compare(stack, snapshot, resolved, images, index)), rolledBackFrom, allowedLoss };
   }
 
   async #compare(

@@ -49,7 +49,7 @@ export async function checkNodeChange(
   const move = (from: string): string =>
     `run \`windlass request move ${from} --node ${getNodeName(name)}${formatNewName(from, name)} --reason TEXT\``;
   for (const former of listFormerCopies(deps, snapshot.fleet, resolved.desired)) {
-    const data = await listNodeData(locate, former).catch((fault: Fault) => fault);
+    const data = await listNodeData(deps.state, locate, former).catch((fault: Fault) => fault);
     if (data instanceof Fault)
       return new Fault(data.code, `it looks like ${former.stack} on another node, whose data it may not find`);
     if (data.length > 0) return refuse(former.stack, data, `to bring the data along, ${move(former.stack)}`);
@@ -73,7 +73,7 @@ const formatNewName = (from: string, to: string): string =>
 /** Call this before an uninstall removes anything, with the dependencies of the stack's node. */
 export async function recordLeftData(deps: Dependencies, applied: Applied): Promise<void> {
   if (isTemporaryStack(deps.state, applied) || deps.store.holds(applied.stack).some(isMovedHold)) return;
-  const data = await listNodeData(() => deps, applied);
+  const data = await listNodeData(deps.state, () => deps, applied);
   if (data.length > 0) deps.state.stack.leftData.put(applied.stack, data.map(deps.redact));
 }
 

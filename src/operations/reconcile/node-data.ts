@@ -6,10 +6,10 @@ import { asFault, Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { getHostPath } from '../../core/storage/location.ts';
-import { listDefinedUses } from '../../core/storage/stack-uses.ts';
+import { listKnownUses } from '../../core/storage/stack-uses.ts';
+import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
+import { describeMissedData, findMissedData, type Predecessor } from '../storage/predecessor.ts';
 
 /** Returns the dependencies of a node, or throws NODE_UNKNOWN. */
 export type NodeLocator = (node: string) => Dependencies;
@@ -37,47 +37,28 @@ export const listAnonymousVolumes = (index: ObservedIndex, project: string): rea
   ),
 ];
 
-const describeAnonymous = (where: string): string => `the anonymous volume at ${where}`;
-
 /**
- * Describes the data, such as `volume shop_data`. The node is contacted only if the stored state proves none. What
- * cannot be checked counts as data.
+ * Describes the data, such as `volume shop_data`. The node is contacted only if the stored state proves none. A network
+ * share counts too, because the old copy writes to it until the new one runs.
  */
-export async function listNodeData(locate: NodeLocator, applied: Applied): Promise<readonly string[]> {
-  const uses = listDefinedUses(applied.desired);
-  const volumes = [
-    ...uses.flatMap(({ service, target, location }) => {
-      if (location.kind !== 'volume') return [];
-      return location.name === '' ? describeAnonymous(`${target} of ${service}`) : `volume ${location.name}`;
-    }),
-    ...(applied.anonymousVolumes ?? []).map(describeAnonymous),
-  ];
-  if (volumes.length > 0) return [...new Set(volumes)];
-  const folders = uses.flatMap(({ location, isWritable }) => (isWritable && getHostPath(location)) || []);
+export async function listNodeData(state: State, locate: NodeLocator, applied: Applied): Promise<readonly string[]> {
+  const { stack, desired, anonymousVolumes = [] } = applied;
+  const name = getNodeName(stack);
+  const find = (node?: Predecessor['node']) =>
+    findMissedData({ stack, node, uses: listKnownUses(desired, state.stack.storage.get(stack)?.uses, node?.index) });
+  const stored = await find();
+  const anonymous = anonymousVolumes.map((where) => `the anonymous volume at ${where}`);
+  const known = [...new Set([...stored.map(describeMissedData), ...anonymous])];
+  const hasVolume = anonymous.length > 0 || stored.some(({ use }) => use.location.kind === 'volume');
   // The folders of a Swarm stack are on whichever nodes ran its tasks.
-  if (applied.desired.swarm) return [...new Set(folders)].map((folder) => `any data in ${folder}`);
-  const node = getNodeName(applied.stack);
-  if (folders.length === 0 && node !== LOCAL_NODE) return [];
+  if (hasVolume || desired.swarm || (known.length === 0 && name !== LOCAL_NODE)) return known;
   try {
-    return await withNodeTimeout(node, inspectNode(locate(node), applied, [...new Set(folders)]));
+    const deps = locate(name);
+    const look = deps.engine.observe({ inspect: 'known' }).then((seen) => find({ deps, index: indexObserved(seen) }));
+    return [...new Set((await withNodeTimeout(name, look)).map(describeMissedData))];
   } catch (error) {
     const fault = asFault(error, 'FILES_FAILED');
     if (fault.code === 'NOT_PREVIEWED') throw fault;
-    return [`any data in ${folders.join(', ') || 'its anonymous volumes'}, which cannot be checked (${fault.message})`];
+    return [`${known.join(', ') || 'any data in its anonymous volumes'}, which cannot be checked (${fault.message})`];
   }
-}
-
-async function inspectNode(
-  deps: Dependencies,
-  applied: Applied,
-  folders: readonly string[],
-): Promise<readonly string[]> {
-  const { stack, project } = applied;
-  const index = indexObserved(await deps.engine.observe({ inspect: 'known' }));
-  const found = listAnonymousVolumes(index, project).map(describeAnonymous);
-  for (const path of folders) {
-    const contents = await inspectLocation(deps, { kind: 'path', node: getNodeName(stack), path }, { stack });
-    if (holdsData(contents)) found.push(`the data in ${path}`);
-  }
-  return found;
 }

@@ -1,6 +1,6 @@
 // Finds the removed stacks that must keep running until their successor on another node is deployed.
 import type { Applied } from '../../core/state/applied.ts';
-import { listServiceMounts } from '../../core/state/desired-mounts.ts';
+import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolver } from '../resolve/resolver.ts';

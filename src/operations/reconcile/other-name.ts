@@ -1,5 +1,6 @@
 // Recognises a stack that already runs under another project name, as after `docker compose -p` or another manager. A
 // deploy would start a second copy beside it, on empty volumes.
+
 import { join, relative } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { normalizeImageTag } from '../../core/diff/observed-index.ts';
@@ -12,12 +13,13 @@ import { isDeclared } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { findMissedData } from '../storage/predecessor.ts';
 
 /** The project folder of any Windlass installation, whose stacks are its own business. */
 const MANAGED_FOLDER = /\/stacks\/[^/]+\/tree(?:\/|$)/;
 
 /** Returns PROJECT_CONFLICT for the first deploy of such a stack. */
-export function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): Fault | null {
+export async function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   const { name, applied, attempt, snapshot, index, resolved } = evaluated;
   const { project, swarm } = resolved.desired;
   if (applied || attempt || swarm || listProjectContainers(index, project).length > 0) return null;
@@ -26,9 +28,10 @@ export function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): F
     const containers = listProjectContainers(index, other);
     const id = formatStackId(other, getNodeName(name));
     if (other === '' || !isSameProject(deps, evaluated, containers)) continue;
-    // A copy of a project without storage neither misses data nor writes to it.
-    if (!listContainerUses(containers, index, { node: getNodeName(name) }).some((use) => use.isWritable)) continue;
     if (isDeclared(snapshot.fleet, id) || isInInventory(deps, id)) continue;
+    // That project would keep running, so even storage that is still empty counts.
+    const uses = listContainerUses(containers, index, { node: getNodeName(name) }).filter((use) => use.isWritable);
+    if ((await findMissedData({ stack: id, uses })).length === 0) continue;
     return new Fault(
       'PROJECT_CONFLICT',
       `stack ${name} already runs as project ${other}, from ${containers[0]?.workingDir}, and would get a second copy without its data`,

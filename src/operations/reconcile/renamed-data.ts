@@ -1,18 +1,17 @@
 // Lists the data that a stack would not find under its new name. The checks are read-only.
+
 import { join, relative, resolve } from 'node:path';
 import { findSuccessorService } from '../../core/plan/renames.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Finding } from '../../core/storage/compare-storage.ts';
-import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
-import { listDefinedUses, listObservedUses, mergeUses } from '../../core/storage/stack-uses.ts';
+import { getHostPath } from '../../core/storage/location.ts';
+import { listKnownUses } from '../../core/storage/stack-uses.ts';
 import { listModelUses } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
-import { type DataFinding, inspectFindings } from '../storage/check-storage.ts';
-import { holdsData } from '../storage/inspect-location.ts';
-import { createLocator } from '../storage/swarm-nodes.ts';
+import { describeMissedData, findMissedData } from '../storage/predecessor.ts';
 
 export interface LostData {
   /** For example `volume shop_data`. */
@@ -42,8 +41,7 @@ async function listLostStorage(
   evaluated: EvaluatedStack,
 ): Promise<readonly LostData[]> {
   const { name, index, resolved } = evaluated;
-  const recorded = deps.state.stack.storage.get(former.stack)?.uses ?? listDefinedUses(former.desired, index);
-  const { observed, absent } = mergeUses(listObservedUses(former.desired, index), recorded);
+  const uses = listKnownUses(former.desired, deps.state.stack.storage.get(former.stack)?.uses, index);
   const continued = former.desired.services.filter((service) => findSuccessorService(service, resolved.desired));
   const tree = getTreeDir(deps.settings.stateDir, former.stack);
   const isRelevant = ({ kind, use: { service, location, isWritable }, replacement }: Finding): boolean => {
@@ -59,40 +57,27 @@ async function listLostStorage(
       (isInOverlay || location.path.includes(former.project))
     );
   };
-  const findings = await inspectFindings({
-    stack: former.stack,
-    before: [...observed, ...absent],
-    after: listModelUses(await resolved.project(), { node: getNodeName(name), index }),
-    locate: createLocator(deps, index),
-    isRelevant,
-  });
-  return findings.flatMap((finding) => describeLoss(deps, former, evaluated, finding) ?? []);
+  const predecessor = { stack: former.stack, uses, isSwarm: Boolean(former.desired.swarm), node: { deps, index } };
+  const after = listModelUses(await resolved.project(), { node: getNodeName(name), index });
+  const findings = await findMissedData(predecessor, after, { isRelevant });
+  return findings.map((finding) => ({ what: describeMissedData(finding), ...findRemedy(deps, former, name, finding) }));
 }
 
-function describeLoss(
+function findRemedy(
   deps: Dependencies,
   { stack, desired }: Applied,
-  { name, index }: EvaluatedStack,
-  { use: { service, target, location }, replacement, contents }: DataFinding,
-): LostData | null {
-  // The storage of a Swarm service without tasks may be on any node.
-  const mayBeElsewhere = desired.swarm !== undefined && location.swarmNode === undefined;
+  name: string,
+  { use: { location }, replacement }: Finding,
+): Omit<LostData, 'what'> {
   if (location.kind === 'volume') {
-    // Even an empty volume counts, because the old stack may write to it until it is pruned.
-    if (!desired.swarm && !index.volumes.has(location.name)) return null;
-    if (isAnonymous(location)) return { what: `the anonymous volume at ${target} of ${service}`, remedy: null };
     const key = desired.volumes.find((volume) => volume.name === location.name)?.key;
-    return {
-      what: `volume ${location.name}`,
-      remedy: key === undefined ? null : `declare the volume ${key} with \`name: ${location.name}\``,
-    };
+    return { remedy: key === undefined ? null : `declare the volume ${key} with \`name: ${location.name}\`` };
   }
-  if (!mayBeElsewhere && !holdsData(contents)) return null;
   const isOnHost = pathWithin(getTreeDir(deps.settings.stateDir, stack), location.path) === null;
   const to = replacement && getHostPath(replacement.location);
   return {
-    what: `the data in ${location.path}`,
-    remedy: to === null ? null : `move ${location.path} to ${locateTarget(deps, to, name, isOnHost)}`,
+    remedy:
+      to === null || location.path === '' ? null : `move ${location.path} to ${locateTarget(deps, to, name, isOnHost)}`,
     isInUse: true,
   };
 }

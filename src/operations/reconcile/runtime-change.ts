@@ -1,12 +1,17 @@
 // Guards a stack whose `runtime` changes. Compose and Swarm give its volumes the same names but do not see each other's
 // containers, so the old copy must be gone first, and the new one must run where the data is.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
-import { listEligibleNodes } from '../../core/swarm/constraints.ts';
+import { cleanPath, formatLocation, isSameLocation } from '../../core/storage/location.ts';
+import { isVolume } from '../../core/storage/record.ts';
+import { listDefinedUses } from '../../core/storage/stack-uses.ts';
+import type { Use } from '../../core/storage/uses.ts';
+import { listConstraints, listEligibleNodes } from '../../core/swarm/constraints.ts';
 import { requireSwarm } from '../../core/swarm/require-swarm.ts';
 import { getHostname } from '../../core/swarm/service-report.ts';
 import { findInInventory } from '../../state/inventory.ts';
@@ -14,11 +19,12 @@ import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { locateSwarmVolumes } from '../runtime/orphaned-volumes.ts';
+import { findMissedData } from '../storage/predecessor.ts';
 import { listAnonymousVolumes } from './node-data.ts';
 
 const NAMES: Readonly<Record<RuntimeKind, string>> = { compose: 'Compose', swarm: 'Swarm' };
 
-interface LostVolume {
+interface LostStorage {
   readonly problem: string;
   readonly remedy: string;
 }
@@ -49,7 +55,7 @@ export async function assertSameRuntime(
   if (deployed === runtime) return;
   const placed = deployed === 'swarm' ? locateSwarmVolumes(record, requireSwarm(index.observed)) : undefined;
   const lost = [
-    ...(await listLostVolumes(deps, desired, index, (volume) => placed?.get(volume))),
+    ...(await listLostStorage(deps, desired, index, (volume) => placed?.get(volume))),
     ...listAnonymousVolumes(index, project).map((where) => ({
       problem: `the anonymous volume at ${where} would not be mounted again`,
       remedy: `copy what you need from ${where} to a named volume`,
@@ -82,7 +88,7 @@ export async function checkRuntimeData(
   const { engineFault } = index.observed;
   if (engineFault && resolved.desired.volumes.some((volume) => findOrphan(volume.name) && !findNodes(volume.name)))
     return engineFault;
-  const lost = await listLostVolumes(deps, resolved.desired, index, findNodes);
+  const lost = await listLostStorage(deps, resolved.desired, index, findNodes);
   if (lost.length === 0) return null;
   return refuse(
     name,
@@ -92,48 +98,67 @@ export async function checkRuntimeData(
 }
 
 /** `findNodes` returns the hosts on which a volume was used under Swarm, or undefined if it was not. */
-async function listLostVolumes(
+async function listLostStorage(
   deps: Dependencies,
   desired: Desired,
   index: ObservedIndex,
   findNodes: (volume: string) => readonly string[] | undefined,
-): Promise<readonly LostVolume[]> {
-  if (desired.swarm) return listUnpinnedVolumes(desired, index);
-  const used = [...new Set(desired.services.flatMap(({ volumes }) => volumes))].filter((name) => findNodes(name));
-  if (used.length === 0) return [];
-  const host = (await deps.engine.info()).name;
-  return used.flatMap((volume): LostVolume[] => {
-    const others = (findNodes(volume) ?? []).filter((node) => node !== host);
-    if (others.length === 0 && index.volumes.has(volume)) return [];
-    return [
-      {
-        problem: `the data of volume ${volume} may be on ${others.length > 0 ? `Swarm node ${others.join(', ')}` : 'another Swarm node'}, where Compose on ${host} would not find it`,
-        remedy: `copy volume ${volume} to ${host} while the stack is stopped`,
-      },
-    ];
-  });
+): Promise<readonly LostStorage[]> {
+  const { stack, swarm } = desired;
+  const recorded = deps.state.stack.storage.get(stack)?.uses ?? [];
+  const lost: LostStorage[] = [];
+  for (const use of listDefinedUses(desired, index)) {
+    const seen = recorded.filter(({ location, container }) => container && isSameLocation(location, use.location));
+    const hosts = swarm
+      ? findComposeHost(desired, index, use, seen)
+      : await findSwarmHosts(deps, index, use, seen, findNodes);
+    if (!hosts) continue;
+    const place = (swarmNode: string): Use => ({ ...use, location: { ...use.location, swarmNode } });
+    const predecessor = { stack, uses: hosts.from.map(place), isSwarm: !swarm, node: { deps, index } };
+    const [finding] = await findMissedData(predecessor, [place(hosts.to)], { guessesInPreview: true });
+    if (!finding) continue;
+    const [data, from] = [formatLocation(use.location), finding.use.location.swarmNode];
+    lost.push(
+      swarm
+        ? {
+            problem: `${data} is on ${from}, but Swarm may run service ${use.service} on another node`,
+            remedy: `add the placement constraint \`node.hostname == ${from}\` to service ${use.service}`,
+          }
+        : {
+            problem: `the data of ${data} may be on ${from ? `Swarm node ${from}` : 'another Swarm node'}, where Compose on ${hosts.to} would not find it`,
+            remedy: `copy ${data} to ${hosts.to} while the stack is stopped`,
+          },
+    );
+  }
+  return [...new Map(lost.map((entry) => [entry.problem, entry])).values()];
 }
 
-/** Lists the volumes that Compose created on this engine, and that a task on another node would find empty. */
-function listUnpinnedVolumes({ project, services, swarm }: Desired, index: ObservedIndex): readonly LostVolume[] {
-  return services.flatMap(({ name, volumes }) => {
-    const created = volumes.filter((volume) => {
-      const found = index.volumes.get(volume);
-      return found?.project === project && found.key !== '';
-    });
-    if (created.length === 0) return [];
-    const observed = requireSwarm(index.observed);
-    const { localNodeId } = observed;
-    const constraints = swarm?.services.find(({ key }) => key === name)?.spec.TaskTemplate.Placement?.Constraints;
-    if (
-      localNodeId === undefined ||
-      listEligibleNodes(observed.nodes, constraints ?? []).every(({ ID }) => ID === localNodeId)
-    )
-      return [];
-    const host = getHostname(observed, localNodeId);
-    return created.map((volume) => ({
-      problem: `volume ${volume} is on ${host}, but Swarm may run service ${name} on another node`,
-      remedy: `add the placement constraint \`node.hostname == ${host}\` to service ${name}`,
-    }));
-  });
+/** Where the other runtime had a mount, and a host on which the new one may look for it. An unknown host is ''. */
+type Hosts = { readonly from: readonly string[]; readonly to: string } | undefined;
+
+function findComposeHost({ project, swarm }: Desired, index: ObservedIndex, use: Use, seen: readonly Use[]): Hosts {
+  const volume = isVolume(use.location) ? index.volumes.get(use.location.name) : undefined;
+  const wasUsed = volume
+    ? volume.project === project && volume.key !== ''
+    : seen.some(({ location }) => !location.swarmNode);
+  const spec = swarm?.services.find(({ key }) => key === use.service)?.spec;
+  // Content from git becomes a config, which every node gets.
+  if (!wasUsed || !spec?.TaskTemplate.ContainerSpec.Mounts?.some(({ Target }) => cleanPath(Target) === use.target))
+    return undefined;
+  const observed = requireSwarm(index.observed);
+  const other = listEligibleNodes(observed.nodes, listConstraints(spec)).find(({ ID }) => ID !== observed.localNodeId);
+  if (!other || !observed.localNodeId) return undefined;
+  return { from: [getHostname(observed, observed.localNodeId)], to: getHostname(observed, other.ID) };
+}
+
+async function findSwarmHosts(
+  { engine }: Dependencies,
+  { volumes }: ObservedIndex,
+  { location }: Use,
+  seen: readonly Use[],
+  findNodes: (volume: string) => readonly string[] | undefined,
+): Promise<Hosts> {
+  const nodes = isVolume(location) ? findNodes(location.name) : seen.flatMap((use) => use.location.swarmNode ?? []);
+  const from = nodes && isVolume(location) && !volumes.has(location.name) ? [...nodes, ''] : nodes;
+  return from?.length ? { from, to: (await engine.info()).name } : undefined;
 }

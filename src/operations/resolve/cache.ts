@@ -6,6 +6,7 @@ import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import { hasUnknownSettings } from '../../core/state/service-fields.ts';
 import type { ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
@@ -96,6 +97,7 @@ export class ResolveCache {
     const desired = store.resolved(name);
     const metadata = state.stack.resolveMetadata.get(name);
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
+    if (desired.services.some(hasUnknownSettings)) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {

@@ -1,9 +1,10 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 
 import { isWithin } from '../../core/paths.ts';
-import { listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { mayMountPath } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { getHostPath } from '../../core/storage/location.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
@@ -59,8 +60,9 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
       .some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
   }
   // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
-  const mounts = applied.desired.services.flatMap(listServiceMounts);
-  if (mounts.some(({ source }) => source !== null && isWithin(source, retained.name))) return true;
+  const seen = state.stack.storage.get(retained.stack)?.uses.flatMap(({ location }) => getHostPath(location) ?? []);
+  const isRetained = (path: string): boolean => isWithin(path, retained.name);
+  if (applied.desired.services.some((service) => mayMountPath(service, isRetained, seen))) return true;
   const path = retained.name.slice(`${settings.stateDir}/stacks/${retained.stack}/tree/`.length);
   if (Object.values(generation.folders).some((used) => isWithin(used, path))) return true;
   return !GENERATION_FOLDER.test(`${path}/`) && generation.folders[path] === undefined;

@@ -6,6 +6,7 @@ import type { ComposeProject } from '../../core/compose/project.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { rebaseUses } from '../../core/preview/rebase-uses.ts';
+import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { isAnonymous } from '../../core/storage/location.ts';
@@ -122,11 +123,18 @@ export function isInOverlay({ applied }: EvaluatedStack, { location }: Use): boo
 }
 
 /** A stack that was deployed before Windlass kept the record has only its definition to tell where the data is. */
-function listRecordedUses({ state }: Dependencies, { name, applied, index }: EvaluatedStack): readonly RecordedUse[] {
+function listRecordedUses(
+  { state }: Dependencies,
+  { name, applied, index, resolved }: EvaluatedStack,
+): readonly RecordedUse[] {
   const record = state.stack.storage.get(name);
   if (record || !applied || applied.desired.swarm) return record?.uses ?? [];
   const containers = listProjectContainers(index, applied.project);
-  return listDefinedUses(applied.desired, index).filter(
+  // An old record may mask a path that the same definition now shows.
+  const services = applied.desired.services.map(
+    (old) => resolved.desired.services.find((now) => now.name === old.name && isSameDefinition(old, now)) ?? old,
+  );
+  return listDefinedUses({ ...applied.desired, services }, index).filter(
     ({ service, location }) => !isAnonymous(location) && !containers.some((other) => other.service === service),
   );
 }

@@ -1,8 +1,10 @@
 // Keeps the record of a stack's storage. A deploy stores what it will leave behind before it changes a container. Whenever
 // the stack has converged, its mounts are compared with the record, whoever replaced the containers.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
+import { hasField } from '../../core/state/service-fields.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
 import { getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import {
@@ -125,7 +127,7 @@ function showsAllMounts({ diff, health, applied, attempt, index, resolved: { des
   if (desired.swarm) return health.state === 'healthy';
   return (
     listProjectContainers(index, desired.project).every(({ detail }) => detail !== null) ||
-    !desired.services.some(({ fields }) => Object.keys(fields).some((path) => path.endsWith('.volume.subpath')))
+    !desired.services.some((service) => hasField(service, /\.volume\.subpath$/))
   );
 }
 

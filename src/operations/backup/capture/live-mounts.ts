@@ -2,8 +2,8 @@
 
 import { normalize } from 'node:path';
 import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
-import { trimSlashes } from '../../../core/state/bind-mounts.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { trimSlashes } from '../../../core/state/service-mounts.ts';
 
 export interface LiveMount {
   readonly service: string;

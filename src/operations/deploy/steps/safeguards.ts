@@ -2,7 +2,7 @@
 import { listAnonymousMounts, listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
-import { listServiceMounts } from '../../../core/state/bind-mounts.ts';
+import { listServiceMounts } from '../../../core/state/service-mounts.ts';
 import { isOutageCode } from '../../../core/status/fault-reason.ts';
 import { type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
@@ -72,7 +72,7 @@ export const isStateless = (
   index: EvaluatedStack['index'],
   project: string,
 ): boolean =>
-  (applied?.desired.services ?? []).flatMap(listServiceMounts).every(({ readOnly }) => readOnly) &&
+  (applied?.desired.services ?? []).flatMap(listServiceMounts).every(({ isWritable }) => !isWritable) &&
   listProjectContainers(index, project).every((container) => listAnonymousMounts(container).length === 0);
 
 /** A retry keeps the backup of the first attempt, whose hooks may have changed the data since. */

@@ -68,10 +68,15 @@ export async function withInnerMounts(
   const tree = getTreeDir(deps.settings.stateDir, stack.name);
   const { exclude = [] } = findFolderPayload(manifest, folder);
   const paths = listMountedPaths(deps, stack.name, model).map(({ path }) => stripGenerationPrefix(path));
-  const mounts = paths.map((path) => ({ source: join(tree, path), target: path, readOnly: false }));
+  const mounts = paths.map((path) => ({
+    kind: 'bind' as const,
+    path: join(tree, path),
+    target: path,
+    isWritable: true,
+  }));
   const [followed = []] = await followTrackedLinks(deps.source, stack, tree, [mounts]);
-  const inner = followed.flatMap(({ source, target: path }) => {
-    const inside = relative(join(tree, folder.path), source ?? '');
+  const inner = followed.flatMap(({ target: path, ...mount }) => {
+    const inside = relative(join(tree, folder.path), mount.kind === 'bind' ? mount.path : '');
     const isHeld = !leavesRepository(inside) && path !== folder.path && !exclude.includes(escapeTarGlob(inside));
     return isHeld ? [[path, inside] as const] : [];
   });

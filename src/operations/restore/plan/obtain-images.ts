@@ -8,6 +8,7 @@ import { type ArchivedImages, pinArchivedImage } from '../../../core/images/arch
 import { findPinnedImage } from '../../../core/images/pins.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
+import { readPlatform } from '../../../core/state/service-fields.ts';
 import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
@@ -33,7 +34,7 @@ export async function obtainArchivedImages(
     if (pulled.has(pin.digest)) continue;
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]);
-      await engine.pull(pin.digest, limited, service.fields['platform']);
+      await engine.pull(pin.digest, limited, readPlatform(service));
       pulled.add(pin.digest);
     } catch (error) {
       const isOutage = error instanceof Fault && isEngineUnavailable(error.code);

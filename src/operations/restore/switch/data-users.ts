@@ -3,10 +3,10 @@
 import { ENGINE_UNAVAILABLE_CODES } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
-import { listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { mayMountPath } from '../../../core/state/service-mounts.ts';
 import { formatStackId } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
@@ -70,7 +70,7 @@ export const declaresData = (reach: DataReach, { services }: Desired): boolean =
   services.some(
     (service) =>
       service.volumes.some((name) => reach.volumes.has(name)) ||
-      listServiceMounts(service).some(({ source }) => source !== null && reachesPath(reach, source)),
+      mayMountPath(service, (path) => reachesPath(reach, path)),
   );
 
 /** Lists the users in creation order, which puts a container after those that it depends on. */

@@ -1,7 +1,9 @@
 // Repairs the names, networks and limits of existing containers through the Engine API.
+
 import type { Cause, Change } from '../../../core/diff/change.ts';
 import { getContainerName } from '../../../core/diff/containers.ts';
 import { type Endpoint, readEndpoint } from '../../../core/render/endpoint.ts';
+import { hasField, readSetting } from '../../../core/state/service-fields.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 /**
@@ -38,8 +40,8 @@ export async function repairInPlace(run: ConvergeRun, removed: ReadonlySet<strin
     await engine.connect(id, change.argument, endpoint, signal);
   });
   await applyRepairs(run, 'update', (change, id) => {
-    const { resources, fields } = run.getService(change.service);
-    return engine.update(id, resources, signal, Number(fields['memswap_limit']) || undefined);
+    const service = run.getService(change.service);
+    return engine.update(id, service.resources, signal, Number(readSetting(service, 'memswap_limit')) || undefined);
   });
   const detachAndRemove = async (_change: Change, network: string): Promise<void> => {
     // A network cannot be removed while containers are attached. The containers that need it are recreated later.
@@ -57,8 +59,7 @@ async function loadEndpoint(run: ConvergeRun, change: Change): Promise<Endpoint>
   const service = run.getService(change.service);
   const [container] = run.listContainersOf([change]);
   const network = desired.networks.find(({ name }) => name === change.argument);
-  if (!container || !network || !Object.keys(service.fields).some((path) => ENDPOINT_FIELD.test(path)))
-    return { aliases: change.aliases };
+  if (!container || !network || !hasField(service, ENDPOINT_FIELD)) return { aliases: change.aliases };
   const project = await run.evaluated.resolved.project(run.signal);
   const name = getContainerName(desired, service, container.number);
   return readEndpoint(project, { ...container, name }, network.key, containers);

@@ -8,6 +8,7 @@ import { Fault } from '../../../core/fault.ts';
 import { renderApp } from '../../../core/render/app/render-app.ts';
 import type { Drain } from '../../../core/spec/load/compose/drain.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { hasField } from '../../../core/state/service-fields.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
@@ -56,7 +57,7 @@ export async function retireContainers(run: ConvergeRun, containers: readonly Ob
 /** Compose cannot stop one chosen container, so Windlass runs these hooks itself. */
 async function listPreStopHooks(run: ConvergeRun, name: string): Promise<readonly ComposeHook[]> {
   const service = run.getService(name);
-  if (service.fields['pre_stop.0.command.0'] === undefined || hasComposeOnlyPreStop(service)) return [];
+  if (!hasField(service, 'pre_stop.0.command.0') || hasComposeOnlyPreStop(service)) return [];
   return (await run.evaluated.resolved.project(run.signal)).services[name]?.pre_stop ?? [];
 }
 

@@ -1,0 +1,41 @@
+// Judges what a new stack would miss of its predecessor's data, whether that has another name, node or runtime.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
+import { isVolume } from '../../core/storage/record.ts';
+import type { Use } from '../../core/storage/uses.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { checkStorage, type DataFinding, type StorageCheck } from './check-storage.ts';
+import { createLocator } from './swarm-nodes.ts';
+
+export interface Predecessor {
+  readonly stack: string;
+  readonly uses: readonly Use[];
+  readonly isSwarm?: boolean;
+  /** Its node. Without one, nothing is looked into, so everything counts as data. */
+  readonly node?: { readonly deps: Dependencies; readonly index: ObservedIndex } | undefined;
+}
+
+/** `after` is what the new stack will mount. Throws only NOT_PREVIEWED. */
+export function findMissedData(
+  { stack, uses, isSwarm, node }: Predecessor,
+  after: readonly Use[] = [],
+  options: Pick<StorageCheck, 'isRelevant' | 'guessesInPreview'> = {},
+): Promise<readonly DataFinding[]> {
+  const mayExist = ({ location }: Use): boolean =>
+    !node || isSwarm || !isVolume(location) || node.index.volumes.has(location.name);
+  // Even an empty volume counts, because the predecessor may write to it until it is pruned. The folder of a Swarm
+  // service without tasks may be on any node.
+  const locate: StorageCheck['locate'] = (location) =>
+    !node || isVolume(location) || (isSwarm && !location.swarmNode)
+      ? null
+      : createLocator(node.deps, node.index)(location);
+  const isRelevant: StorageCheck['isRelevant'] = ({ use }) => use.isWritable || isVolume(use.location);
+  return checkStorage({ stack, before: uses.filter(mayExist), after, locate, isRelevant, ...options });
+}
+
+/** For example `volume shop_data`. */
+export function describeMissedData({ use: { service, target, location }, contents }: DataFinding): string {
+  if (isAnonymous(location)) return `the anonymous volume at ${target} of ${service}`;
+  if (isVolume(location)) return `volume ${location.name}`;
+  return `${contents.state === 'filled' ? 'the' : 'any'} data in ${formatLocation(location)}`;
+}
