@@ -1,6 +1,6 @@
 // The process exit codes, and the mapping from faults and plan errors to them.
 
-import type { PlanOutline } from '../app/deployments/plan-outline.ts';
+import { listActiveStacks, type PlanOutline } from '../app/deployments/plan-outline.ts';
 import type { PassProblem } from '../app/system/run-controller.ts';
 import type { Fault } from '../core/fault.ts';
 
@@ -38,7 +38,7 @@ export function toExitCode(fault: Fault): number {
 export function getPlanExitCode(view: PlanOutline): number {
   if (view.rejection) return toExitCode(view.rejection);
   if (isInvalid(view)) return EXIT.usage;
-  const refused = view.evaluations.find((stack) => stack.kind === 'refused');
+  const refused = listActiveStacks(view).find((stack) => stack.kind === 'refused');
   return refused?.kind === 'refused' ? toExitCode(refused.fault) : view.unreachable.size > 0 ? EXIT.failed : EXIT.done;
 }
 
@@ -55,5 +55,5 @@ export function getPassExitCode(problems: readonly PassProblem[]): number {
 }
 
 const isInvalid = (view: PlanOutline): boolean =>
-  view.evaluations.some((stack) => stack.kind === 'invalid') ||
+  listActiveStacks(view).some((stack) => stack.kind === 'invalid') ||
   view.snapshot.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');

@@ -1,4 +1,5 @@
 // Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
+
 import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
@@ -7,6 +8,7 @@ import { checkRevision } from '../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../operations/source/verify-revision.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
+import { reportFleetDiagnostics } from './fleet-diagnostics.ts';
 import type { FleetStatus } from './fleet-status.ts';
 import type { Nodes } from './nodes.ts';
 import { RequestRunner } from './request-runner.ts';
@@ -182,5 +184,6 @@ export class SourceReconciler {
     const { revision } = this.#scope;
     await revision.loadPendingRestores(snapshot.revision.commit);
     revision.snapshot = snapshot;
+    reportFleetDiagnostics(this.#scope, snapshot.fleet);
   }
 }

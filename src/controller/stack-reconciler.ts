@@ -1,4 +1,5 @@
 // Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
+
 import { Semaphore } from '../core/async/concurrency.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
@@ -13,6 +14,7 @@ import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
+import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
@@ -140,6 +142,8 @@ export class StackReconciler {
         : null;
     if (arrival) return reporter.updateStatus(name, null, { kind: 'held', reason: arrival.reason });
     if (evaluation.kind !== 'evaluated') {
+      const dormant = findDormantHold(deps, snapshot.fleet, name);
+      if (dormant) return reporter.updateStatus(name, null, getHoldOutcome(dormant), run.commit);
       // A restore moves the folders that an evaluation reads, so the error says nothing about the stack.
       const restore = BLOCKING_STATES.restore(deps, { stack: name });
       if (restore) return reporter.updateStatus(name, null, { kind: 'held', reason: restore.reason });

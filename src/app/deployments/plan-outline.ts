@@ -51,6 +51,8 @@ export interface PlanOutline {
   readonly rejection: Fault | null;
   readonly unreachable: ReadonlyMap<string, Fault>;
   readonly unknown: readonly string[];
+  /** Absent in the answer of an older controller. */
+  readonly dormant?: readonly string[] | undefined;
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
   readonly lostHooks: ReadonlyMap<string, string>;
   readonly prunePlan: {
@@ -64,6 +66,10 @@ export interface PlanOutline {
   readonly digest: string;
   readonly reviews?: readonly NamedReview[] | undefined;
 }
+
+/** The stacks that a plan reports on one by one. */
+export const listActiveStacks = ({ evaluations, dormant }: PlanOutline): readonly StackOutline[] =>
+  evaluations.filter(({ name }) => !dormant?.includes(name));
 
 export type NamedReview = StackReview & { readonly name: string };
 

@@ -9,6 +9,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { PlanView } from './plan.ts';
 import { countChanges } from './plan-changes.ts';
+import { listActiveStacks } from './plan-outline.ts';
 
 export type FaultSummary = Pick<Fault, 'code' | 'message'>;
 
@@ -40,6 +41,8 @@ export interface PlanResult {
   readonly stacks: readonly PlannedStack[];
   /** The nodes that could not be observed, each with its declared and undeclared stacks. */
   readonly unreachable: Readonly<Record<string, FaultSummary & { readonly stacks: readonly string[] }>>;
+  /** The stacks that git suspends and that were never deployed. Their errors fail nothing. Absent if there are none. */
+  readonly dormant?: readonly string[];
   readonly interrupted: Readonly<Record<string, readonly string[]>>;
   readonly uninstall: readonly string[];
   readonly uninstallBefore: Readonly<Record<string, { readonly stack: string; readonly takes: string }>>;
@@ -65,7 +68,7 @@ export function listSkippedStacks(view: PlanView): Record<string, SkippedStack> 
   );
   return Object.fromEntries([
     ...unknown,
-    ...view.evaluations.flatMap((stack): [string, SkippedStack][] =>
+    ...listActiveStacks(view).flatMap((stack): [string, SkippedStack][] =>
       stack.kind === 'invalid'
         ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
         : stack.kind === 'refused'
@@ -113,6 +116,7 @@ export function toPlanResult(view: PlanView): PlanResult {
         { code, message, stacks: listUnknownOnNode(view, node) },
       ]),
     ),
+    ...(view.dormant.length > 0 ? { dormant: view.dormant } : {}),
     interrupted: Object.fromEntries(view.interrupted),
     uninstall: [...names],
     uninstallBefore: Object.fromEntries(

@@ -21,6 +21,7 @@ export async function addReviews(ctx: OperationContext, view: PlanView): Promise
   const accepted = commit === view.snapshot.revision.commit ? view.snapshot : await readRevision(ctx, commit);
   const reviews: NamedReview[] = await Promise.all(
     view.evaluations
+      .filter(({ name }) => !view.dormant.includes(name))
       .flatMap((evaluation) => getEvaluatedStack(evaluation) ?? [])
       .map(async (evaluated) => ({ name: evaluated.name, ...(await reviewStack(ctx, view, accepted, evaluated)) })),
   );

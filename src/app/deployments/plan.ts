@@ -14,6 +14,7 @@ import { listUnguarded } from '../../operations/lifecycle/prune.ts';
 import { narrowPrunePlan, type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
+import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
@@ -42,6 +43,8 @@ export interface PlanView extends SelectedWork {
   readonly unreachable: ReadonlyMap<string, Fault>;
   /** The declared and undeclared stacks on those nodes. */
   readonly unknown: readonly string[];
+  /** The stacks that git suspends and that were never deployed, unless they were named. Their errors fail nothing. */
+  readonly dormant: readonly string[];
   readonly layers: readonly (readonly string[])[];
   /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
@@ -143,6 +146,10 @@ export async function createPlan(
       ...evaluations.filter(({ kind }) => kind !== 'invalid').map(({ name }) => name),
       ...selectedPrunePlan.removable.map(({ stack }) => stack),
     ].filter((name) => !isReachable(name)),
+    dormant:
+      stacks.length > 0
+        ? []
+        : declared.filter((name) => isSelected(name) && findDormantHold(ctx.deps, snapshot.fleet, name)).sort(),
     hooks,
     lostHooks: uninstallHooks.lost,
     rejection,

@@ -11,6 +11,7 @@ import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undecl
 import { type Conclusion, conclude } from '../../operations/reconcile/conclude.ts';
 import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operations/reconcile/decide.ts';
+import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
@@ -128,11 +129,12 @@ export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): vo
       const { name } = evaluation;
       const index = ctx.nodeNames.includes(getNodeName(name)) && ctx.forStack(name).observer.latest;
       if (index) updateHealth(ctx.deps, name, index);
+      const dormant = findDormantHold(ctx.deps, view.snapshot.fleet, name);
       updateStackStatus(ctx.deps, evaluation.name, {
         evaluated: getEvaluatedStack(evaluation),
         newest,
         verified,
-        outcome: getBlockedOutcome(evaluation),
+        outcome: dormant ? getHoldOutcome(dormant) : getBlockedOutcome(evaluation),
         failures: 0,
       });
     }

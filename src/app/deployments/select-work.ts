@@ -1,4 +1,5 @@
 // Selects the stacks that a manual run deploys, and those that it leaves held or waiting.
+
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
@@ -11,6 +12,7 @@ import {
   toHold,
 } from '../../operations/reconcile/current-hold.ts';
 import { decide } from '../../operations/reconcile/decide.ts';
+import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import { needsWork } from '../../operations/reconcile/needs-work.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
@@ -71,7 +73,8 @@ export async function findHolds(
     const hold =
       evaluation.kind === 'evaluated'
         ? (findDeployHold(deps, evaluation.stack, pending, restoring) ?? findBlockedWork(evaluation))
-        : findPendingRestoreHold(deps, pending, evaluation.name);
+        : (findPendingRestoreHold(deps, pending, evaluation.name) ??
+          findDormantHold(deps, snapshot.fleet, evaluation.name));
     if (hold) held.set(evaluation.name, hold);
   }
   return held;

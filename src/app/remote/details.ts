@@ -23,7 +23,10 @@ export interface SharedDiffDetails {
 type Entries<Value> = readonly { readonly name: string; readonly value: Value }[];
 
 export interface PlanDetailsJson
-  extends Pick<PlanOutline, 'snapshot' | 'unknown' | 'prunePlan' | 'byRequest' | 'handovers' | 'digest' | 'reviews'> {
+  extends Pick<
+    PlanOutline,
+    'snapshot' | 'unknown' | 'dormant' | 'prunePlan' | 'byRequest' | 'handovers' | 'digest' | 'reviews'
+  > {
   readonly evaluations: readonly StackOutline<FaultJson>[];
   /** Indexes of `evaluations`. */
   readonly work: readonly number[];
@@ -88,6 +91,7 @@ export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): 
     rejection: view.rejection && encodeFault(view.rejection),
     unreachable: mapValues(toEntries(view.unreachable), encodeFault),
     unknown: view.unknown,
+    dormant: view.dormant,
     hooks: toEntries(view.hooks),
     lostHooks: toEntries(view.lostHooks),
     prunePlan: {

@@ -1,4 +1,5 @@
 // Validates the documents and Compose files of the newest commit.
+
 import { indexObserved } from '../../core/diff/observed-index.ts';
 import { listUpdateWarnings } from '../../core/diff/update-config.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -12,6 +13,7 @@ import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
 import { hasNodeOverlay } from '../../operations/overlay/setting.ts';
+import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
 import { tolerateHostInputs } from '../../operations/resolve/inputs/stand-ins.ts';
 import { tolerateMissingKeys } from '../../operations/sops/decrypt.ts';
@@ -91,6 +93,7 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
   const { snapshot, diagnostics: declared } = await validateDeclarations(ctx);
   const { lacksHost = false } = ctx.deps.settings;
   const diagnostics = [...declared];
+  const isDormant = (name = ''): boolean => findDormantHold(ctx.deps, snapshot.fleet, name) !== null;
   const faults: Fault[] = [];
   const claimants: { name: string; resolved: { desired: Desired } }[] = [];
   await Promise.all(
@@ -101,7 +104,7 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
         const { resolver } = !lacksHost && hasNodeOverlay(ctx.deps, stack.name) ? ctx.forStack(stack) : ctx;
         const resolved = await resolver.resolve(stack, snapshot, undefined, { closed: true, allowBlocked: lacksHost });
         const { desired } = resolved;
-        claimants.push({ name: stack.name, resolved });
+        if (!isDormant(stack.name)) claimants.push({ name: stack.name, resolved });
         found.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));
         found.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
         // The loader has already checked a plain project's service names against its Compose file, so skip
@@ -132,7 +135,9 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
     const severity = selfConflicting.has(name) ? 'error' : 'warning';
     diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
   }
-  return { snapshot, diagnostics, faults };
+  const tolerateDormant = (diagnostic: Diagnostic): Diagnostic =>
+    isDormant(diagnostic.stack) ? { ...diagnostic, severity: 'warning' } : diagnostic;
+  return { snapshot, diagnostics: diagnostics.map(tolerateDormant), faults };
 }
 
 function checkUpdateConfigs({ name, place }: LoadedStack, desired: Desired): readonly Diagnostic[] {

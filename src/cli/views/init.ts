@@ -104,7 +104,7 @@ function formatManagers(managers: InitReport['managers']): string[] {
       stack ?? name,
       `${stack === null ? tool : `${tool} (service ${name})`} ${kind === 'updater' ? 'replaces containers, which Windlass reverts; use `imageUpdates` instead' : 'deploys projects too'}`,
     ]),
-    'stop each before you apply, and remove it from git or keep its stack suspended',
+    'stop each before you apply, and remove it from git, keep its stack suspended or give it 0 `replicas`',
   );
 }
 
@@ -121,7 +121,8 @@ function listUnsupported(fields: InitReport['unsupported']): (readonly [string, 
 export function formatInitReport(report: InitReport): string {
   const { stacks, nodes, skipped, duplicates, missing, unsupported } = report;
   const listMissing = (inOverlay: boolean): [string, string][] =>
-    stacks.flatMap(({ name }): [string, string][] => {
+    stacks.flatMap(({ name, suspended }): [string, string][] => {
+      if (suspended && report.notRunning.includes(name)) return [];
       const values = missing.filter(
         (value) => value.stack === name && value.kind !== 'key' && value.inOverlay === inOverlay,
       );
@@ -157,7 +158,7 @@ export function formatInitReport(report: InitReport): string {
     ...formatSection(
       'Suspended until you review them',
       stacks.flatMap(({ name, document, suspended }) => (suspended ? [[document ?? name, suspended] as const] : [])),
-      'to deploy one, check `name` in its file and remove `suspend`',
+      'to deploy one, check `name` in its file and `windlass plan STACK`, then remove `suspend`',
     ),
     ...formatSection('Not in git, supplied by this checkout with --overlay', listMissing(true)),
     ...formatSection(

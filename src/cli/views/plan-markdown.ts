@@ -1,6 +1,6 @@
 // Formats a plan for `-o markdown`, with the renderer that the controller uses for pull requests.
 
-import type { PlanOutline } from '../../app/deployments/plan-outline.ts';
+import { listActiveStacks, type PlanOutline } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks } from '../../core/markdown/markdown.ts';
@@ -65,13 +65,14 @@ function reportRemovals(view: PlanOutline): StackReport[] {
 
 export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline): string {
   const { snapshot, prunePlan, rejection, digest } = view;
-  const stacks = view.evaluations.flatMap((stack) => reportStack(view, stack) ?? []);
+  const stacks = listActiveStacks(view).flatMap((stack) => reportStack(view, stack) ?? []);
   const warnings = [...view.interrupted].map(([stack, work]) => `${stack} first finishes: ${work.join(', ')}`);
   for (const [node, { message }] of view.unreachable)
     warnings.push(`the state of ${listUnknownOnNode(view, node).join(', ')} is unknown: ${message}`);
   if (prunePlan.guard)
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
-  const inSync = view.evaluations.length - stacks.length;
+  if (view.dormant?.length) warnings.push(`suspended, and never deployed: ${view.dormant.join(', ')}`);
+  const inSync = listActiveStacks(view).length - stacks.length;
   const report = {
     stacks: [...stacks, ...reportRemovals(view)].map((stack) => ({
       ...view.reviews?.find(({ name }) => name === stack.name),

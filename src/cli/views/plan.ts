@@ -1,13 +1,19 @@
 // Formats a plan as text: the changes to each stack, a count of unchanged stacks, a summary and the digest.
 
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
-import type { HandoverOutline, PlanOutline, Waiting } from '../../app/deployments/plan-outline.ts';
+import {
+  type HandoverOutline,
+  listActiveStacks,
+  type PlanOutline,
+  type Waiting,
+} from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatField, formatStackDiff } from '../../core/plan/format.ts';
 import { RISK_LABELS, sortRisks } from '../../core/plan/review.ts';
 import { plural } from '../../core/plural.ts';
-import { sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
+import { hasErrors, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -25,7 +31,7 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     lines.push(formatDiagnostic(io, diagnostic), '');
   lines.push(...formatRisks(io, view));
   let inSync = 0;
-  for (const stack of [...view.evaluations].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+  for (const stack of listActiveStacks(view).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     if (view.unknown.includes(stack.name)) continue;
     const hold = view.held.get(stack.name);
     const settings = formatSettings(io, view, stack.name);
@@ -87,16 +93,19 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     );
   if (view.rejection) lines.push(formatFault(io, view.rejection), '');
   if (
+    !hasErrors(view.snapshot.fleet.diagnostics) &&
     view.snapshot.fleet.stacks.size +
       view.evaluations.length +
       view.unknown.length +
       view.prunePlan.removable.length ===
-    0
+      0
   )
     lines.push(
       'no stacks found: expected a Compose file in the repository root, a top-level folder, stacks/*, services/* or apps/*',
       '',
     );
+  for (const [reason, names] of Map.groupBy(view.dormant ?? [], (name) => view.held.get(name)?.reason ?? ''))
+    lines.push(`suspended: ${oneLine(reason)}; not deployed: ${formatNameList(names)}`);
   if (inSync > 0) lines.push(`${inSync} in sync`);
   lines.push(formatSummary(view));
   return lines.join('\n');
@@ -157,10 +166,12 @@ function formatSummary(view: PlanOutline): string {
   const toFinish = unchanged.filter((stack) => stack.attempt !== null).length;
   if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
-  const held = view.evaluations.filter((stack) => stack.kind === 'evaluated' && view.held.has(stack.name)).length;
+  const held = view.evaluations.filter(
+    ({ kind, name }) => view.dormant?.includes(name) || (kind === 'evaluated' && view.held.has(name)),
+  ).length;
   if (held > 0) parts.push(`${held} held`);
   if (view.waiting.size > 0) parts.push(`${view.waiting.size} waiting for a deploy window`);
-  const withErrors = view.evaluations.filter(
+  const withErrors = listActiveStacks(view).filter(
     (stack) => stack.kind !== 'evaluated' && !view.unknown.includes(stack.name),
   ).length;
   if (view.unknown.length > 0) parts.push(`${view.unknown.length} unknown`);

@@ -10,10 +10,14 @@ export interface Checkout {
   readonly prefix: string;
   readonly tracked: ReadonlySet<string>;
   readonly submodules: readonly string[];
+  /** The tracked symbolic links. */
+  readonly links: readonly string[];
   /** YAML files that git neither tracks nor ignores. */
   readonly untracked: readonly string[];
   /** Whether an absolute path of this host leads to the folder that was opened. */
   isRoot(path: string): boolean;
+  /** Whether a tracked file has other content than in git's index. */
+  isEdited(path: string): boolean;
   exists(path: string): boolean;
   read(path: string): Text | { readonly refused: 'unreadable' };
 }

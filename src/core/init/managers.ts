@@ -1,6 +1,9 @@
 // Finds the tools that deploy or update containers, which would fight with Windlass over the same projects.
+
+import { asMap } from '../json.ts';
+import { LOCAL_NODE } from '../state/placement.ts';
 import type { ComposeFiles, YamlMap } from './compose-files.ts';
-import { type EngineSurvey, getImageName } from './engine-projects.ts';
+import { type EngineSurvey, getImageName, listEngineProjects } from './engine-projects.ts';
 import { getProjectId, type Project } from './project.ts';
 import { substituteVariables } from './variables.ts';
 
@@ -67,4 +70,33 @@ export function findRunningManagers(
       return [{ ...found, stack: null, name: `${name} on ${node}` }];
     }),
   );
+}
+
+/** False only if the project's engine has answered, and does not run the service. */
+export function mayRun(
+  { name, node = LOCAL_NODE }: Project,
+  service: string,
+  surveys: readonly EngineSurvey[],
+): boolean {
+  const survey = surveys.find((other) => other.node === node && other.problem === null);
+  if (!survey) return true;
+  return listEngineProjects(survey).some(
+    (found) => found.name === name && found.isRunning && found.services.some((other) => other.name === service),
+  );
+}
+
+/**
+ * A project that has other services too cannot be suspended, so its managers get no replicas. A deployer that was not
+ * stopped stays, because it is often kept as a viewer.
+ */
+export function switchOffManagers(compose: ComposeFiles, project: Project, surveys: readonly EngineSurvey[]): Project {
+  const { managers, isDedicated } = findDeclaredManagers(compose, project);
+  const unwanted = managers.filter(
+    ({ kind, name }) => kind === 'updater' || (project.isOnEngine && !mayRun(project, name, surveys)),
+  );
+  if (project.origin === 'stack' || isDedicated || unwanted.length === 0) return project;
+  const services = compose.listServices(project);
+  const unscalable = unwanted.find(({ name }) => asMap(services.get(name)?.deploy).mode === 'global');
+  if (unscalable) return { suspended: `it runs ${unscalable.tool}, which would fight with Windlass`, ...project };
+  return { ...project, replicas: Object.fromEntries(unwanted.map(({ name }) => [name, 0])) };
 }

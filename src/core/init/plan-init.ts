@@ -1,4 +1,5 @@
 // Plans `windlass init` for a repository that already has Compose projects: the files to write and the notes to print.
+
 import { asMap, type UnknownMap } from '../json.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import { dirname } from '../spec/repository-path.ts';
@@ -6,7 +7,8 @@ import { LOCAL_NODE } from '../state/placement.ts';
 import { type Checkout, getUrlTail } from './checkout.ts';
 import { ComposeFiles } from './compose-files.ts';
 import type { EngineSurvey } from './engine-projects.ts';
-import { findDeclaredManagers, findRunningManagers, type Manager } from './managers.ts';
+import { listLeftOut } from './left-out.ts';
+import { findDeclaredManagers, findRunningManagers, type Manager, mayRun, switchOffManagers } from './managers.ts';
 import { matchEngines, type OtherCheckout, type UnknownProject } from './match-engines.ts';
 import { findMissingValues, type MissingValue } from './missing-values.ts';
 import { NodeLayout } from './node-layout.ts';
@@ -20,7 +22,7 @@ import {
   type UnsupportedField,
 } from './project.ts';
 import { readProjects } from './read-projects.ts';
-import { isAbsent, linkDependencies, removeSecrets, suspendUnwanted } from './review-projects.ts';
+import { isAbsent, linkDependencies, listReviewNotes, removeSecrets, suspendUnwanted } from './review-projects.ts';
 import { formatDocument, formatStackDocument, readDeclaredStacks } from './stack-documents.ts';
 import { assignUniqueNames, type DuplicateName } from './unique-names.ts';
 
@@ -95,7 +97,13 @@ export function planInit(checkout: Checkout, { singleNode = false, engines = [] 
   );
   const answered = engines.flatMap(({ node, problem }) => (problem === null ? node : []));
   // In an existing fleet, a project without a document is a stack already.
-  const reviewed = removeSecrets(fleet ? named.projects : suspendUnwanted(compose, named.projects, answered));
+  const reviewed = removeSecrets(
+    fleet
+      ? named.projects
+      : suspendUnwanted(compose, named.projects, answered).map((project) =>
+          switchOffManagers(compose, project, engines),
+        ),
+  );
   const projects = linkDependencies(reviewed.projects);
   if ([projects, declared.skipped, errors, unsupported].every((list) => list.length === 0)) return null;
 
@@ -110,6 +118,7 @@ export function planInit(checkout: Checkout, { singleNode = false, engines = [] 
     compose,
     projects.filter((project) => !project.document && !documents.has(project)),
   );
+  const leftOut = listLeftOut(compose, projects, documents);
   files.set(
     'fleet.yaml',
     FLEET_HEADER +
@@ -118,13 +127,18 @@ export function planInit(checkout: Checkout, { singleNode = false, engines = [] 
         discover,
         ...layout.toFleetFields(),
         defaults: { adopt: true, onDataLeft: 'refuse' },
+        leftOut: leftOut.length > 0 ? leftOut : undefined,
       }),
   );
   const ownFiles = ['fleet.yaml', ...projects.flatMap(({ document }) => document ?? [])];
   const used = new Set(
     projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
   );
-  const managers = projects.flatMap((project) => findDeclaredManagers(compose, project).managers);
+  const managers = projects.flatMap((project) =>
+    findDeclaredManagers(compose, project).managers.filter(
+      ({ name }) => mayRun(project, name, engines) || (!project.suspended && project.replicas?.[name] !== 0),
+    ),
+  );
   return {
     files,
     uncommitted: checkout.untracked.filter(
@@ -153,7 +167,7 @@ export function planInit(checkout: Checkout, { singleNode = false, engines = [] 
         .sort(),
       checkouts: matches.checkouts,
       managers: [...managers, ...findRunningManagers(engines, managers)],
-      notes: [...matches.notes, ...reviewed.notes],
+      notes: [...matches.notes, ...reviewed.notes, ...projects.flatMap((project) => listReviewNotes(compose, project))],
       missing: findMissingValues(compose, projects),
       unsupported,
       errors,

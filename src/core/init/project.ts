@@ -30,6 +30,7 @@ export interface Project {
   readonly profiles?: readonly string[];
   readonly envFiles?: readonly string[];
   readonly vars?: Readonly<Record<string, unknown>>;
+  readonly replicas?: Readonly<Record<string, unknown>>;
   readonly timeout?: string;
   /** Why the stack must not be deployed before the operator has reviewed it. */
   readonly suspended?: string;

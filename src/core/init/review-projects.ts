@@ -1,9 +1,10 @@
 // The last corrections to the projects before they are written: what must not start by itself, and what must not be copied.
+import { join, resolvePath } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import type { ComposeFiles } from './compose-files.ts';
 import { findDeclaredManagers } from './managers.ts';
 import { getProjectId, type Note, type Project } from './project.ts';
-import { isSecretVariable } from './variables.ts';
+import { isSecretVariable, substituteVariables } from './variables.ts';
 
 /** `answered` are the nodes whose engines listed their projects. */
 export const isAbsent = ({ isOnEngine, node = LOCAL_NODE }: Project, answered: readonly string[]): boolean =>
@@ -49,4 +50,27 @@ export function linkDependencies(projects: readonly Project[]): readonly Project
       .map(({ name, node = LOCAL_NODE }) => (node === project.node ? name : `${name}@${node}`));
     return dependsOn.length > 0 ? { ...project, dependsOn } : project;
   });
+}
+
+/** Names the services that were switched off, and the files whose uncommitted edits a deploy would not see. */
+export function listReviewNotes(compose: ComposeFiles, project: Project): readonly Note[] {
+  const loaded = compose.listLoadedFiles(project.files, project.envFiles ?? [join(project.folder, '.env')]);
+  const envFiles = loaded.flatMap(({ path, base, envFiles: own }) => [
+    ...own,
+    ...compose
+      .parse(path)
+      .references.filter(({ kind }) => kind === 'env_file')
+      .flatMap(({ text }) => resolvePath(base, substituteVariables(text, compose.readVariables(own))) ?? []),
+  ]);
+  const listEdited = (paths: readonly string[]): string[] =>
+    [...new Set(paths)].filter((path) => compose.checkout.isEdited(path));
+  const switchedOff = project.origin === 'stack' || project.suspended ? [] : Object.keys(project.replicas ?? {});
+  return [
+    ...switchedOff.map((service) => `${service} has 0 \`replicas\`, so its container is removed and not started again`),
+    ...listEdited(loaded.map(({ path }) => path)).map((path) => `${path} was edited here; commit it`),
+    ...listEdited(envFiles).map(
+      (path) =>
+        `${path} was edited here; commit it, or keep its values on this host by untracking it with \`git rm --cached\``,
+    ),
+  ].map((text) => ({ stack: getProjectId(project), text }));
 }

@@ -39,6 +39,7 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
         origin: 'stack',
         document,
         vars: asMap(fields.vars),
+        replicas: asMap(fields.replicas),
         ...(envFiles ? { envFiles } : {}),
         ...(fields.runtime === 'swarm' ? { swarmSign: `${document} has \`runtime: swarm\`` } : {}),
         ...(fields.suspend ? { suspended: String(asMap(fields.suspend).reason) } : {}),
@@ -60,13 +61,13 @@ const usesDefaultFiles = (compose: ComposeFiles, { folder, files, node = LOCAL_N
   !hasUntrackedSetting(compose, folder, 'COMPOSE_FILE');
 
 export function needsDocument(compose: ComposeFiles, project: Project): boolean {
-  const { name, folder, files, profiles, envFiles, vars, dependsOn, timeout, suspended, swarmSign } = project;
+  const { name, folder, files, profiles, envFiles, vars, replicas, dependsOn, timeout, suspended, swarmSign } = project;
   const hasVariableName = files.some((path) =>
     compose.parse(path).documents.some((document) => String(document.name).includes('$')),
   );
   const dotenv = join(folder, '.env');
   return (
-    Boolean(profiles ?? envFiles ?? vars ?? dependsOn ?? timeout ?? suspended ?? swarmSign) ||
+    Boolean(profiles ?? envFiles ?? vars ?? replicas ?? dependsOn ?? timeout ?? suspended ?? swarmSign) ||
     !usesDefaultFiles(compose, project) ||
     name !== compose.findProjectName(folder, files) ||
     dirname(files[0] ?? '') !== folder ||
@@ -87,6 +88,7 @@ export function formatStackDocument(compose: ComposeFiles, project: Project, pat
     profiles: project.profiles,
     envFiles: project.envFiles?.map(toRelative),
     vars: project.vars,
+    replicas: project.replicas,
     dependsOn: project.dependsOn,
     timeout: project.timeout,
     suspend: project.suspended === undefined ? undefined : { reason: project.suspended },

@@ -71,7 +71,7 @@ export function markSwarmProjects(
     const own = commands.filter(({ runtime, files }) => runtime === 'swarm' && files[0] === main);
     const script = own.find(({ isScript }) => isScript);
     const swarmSign = script ? `${script.source} deploys it with \`docker stack deploy\`` : signed[index]?.swarmSign;
-    if (swarmSign === undefined) return project;
+    if (swarmSign === undefined) return suspendIfCandidate(compose, project, commands);
     const files = script?.files ?? signed[index]?.files ?? project.files;
     for (const file of project.files)
       if (!files.includes(file)) overrides.push({ file, reason: 'override', related: main });
@@ -85,6 +85,17 @@ export function markSwarmProjects(
     };
   });
   return { projects, skipped: [...found.skipped, ...overrides] };
+}
+
+/** Under the wrong runtime a second copy would start, so a project that a loop may deploy waits for the operator. */
+function suspendIfCandidate(compose: ComposeFiles, project: Project, commands: readonly DeployCommand[]): Project {
+  const [main = ''] = project.files;
+  const loop = commands.find(({ candidates }) => candidates?.includes(main));
+  if (!loop || commands.some(({ isScript, files }) => isScript && files[0] === main)) return project;
+  const sign = `${loop.source} may deploy it with \`docker stack deploy\``;
+  const suspended = `${sign}; check its \`runtime\``;
+  if (weighProject(compose, project.files).balance < 0) return { ...project, suspended };
+  return { ...project, name: guessName(compose, project), swarmSign: sign, suspended };
 }
 
 /** `traefik.yml` is usually deployed as `traefik`, whatever its folder is called. */

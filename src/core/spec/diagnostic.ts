@@ -59,3 +59,14 @@ export function sortDiagnosticsByPosition(diagnostics: readonly Diagnostic[]): r
 }
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
+
+/** Formats the first error with its position, followed by the number of further errors. */
+export function summarizeDiagnostics(diagnostics: readonly Diagnostic[]): string {
+  const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
+  const [first, ...others] = errors.length > 0 ? errors : diagnostics;
+  if (first === undefined) return 'the declaration is not valid';
+  const { place } = first;
+  const position =
+    place === undefined ? '' : `${place.file}${place.line > 0 ? `:${place.line}:${place.column}` : ''}: `;
+  return `${position}${first.summary}${others.length > 0 ? ` (and ${others.length} more)` : ''}`;
+}

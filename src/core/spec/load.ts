@@ -11,7 +11,7 @@ import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
 import { checkFleetNodes } from './load/node-selection.ts';
 import { checkImageSchedule, checkTimezone } from './load/settings.ts';
-import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
+import { dropIncludedProjects, reportDeclaredLeftOut, reportUndiscoveredProjects } from './load/skipped.ts';
 import { StackReferences } from './load/stack-references.ts';
 import { claimDeployedStacks } from './load/uncertain-nodes.ts';
 import type { LoadInput, Loading } from './loaded.ts';
@@ -31,6 +31,7 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
   } = yield* keepDeployedNames(ctx, yield* discoverStacks(ctx));
   reportUndiscoveredProjects(ctx, found);
   const declarations = claimDeployedStacks(ctx, dropIncludedProjects(ctx, found));
+  reportDeclaredLeftOut(ctx, declarations);
   const hidden = yield* findHiddenStacks(ctx, declarations);
   const hiddenNames = hidden.map(({ name }) => name);
   const references = new StackReferences(ctx, declarations, hiddenNames, aliases);

@@ -139,6 +139,8 @@ export interface LoadedFleet {
   readonly copies?: ReadonlyMap<string, readonly string[]>;
   /** The broken stacks that a change of the settings, without a commit, can make deployable by adding their node. */
   readonly awaitingNode?: ReadonlyMap<string, LoadedStack>;
+  /** The reason of each stack, broken or not, that git suspends without an end. */
+  readonly suspensions?: ReadonlyMap<string, string>;
   /** The stack of the project in the repository's root folder, which `root` also addresses. */
   readonly rootStack?: string;
   /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */

@@ -1,12 +1,24 @@
 // The errors for a stack name that is not in the commit or is not deployed.
+
 import { Fault } from '../fault.ts';
 import { formatRevision, type Revision } from '../state/revision.ts';
+import { hasErrors, summarizeDiagnostics } from './diagnostic.ts';
 import type { LoadedFleet } from './loaded.ts';
 import { findClosestMatch } from './suggest.ts';
 
 const MAX_LISTED_STACKS = 10;
 
+/** The first error outside any stack, such as in fleet.yaml, with its position. */
+export function describeFleetError({ diagnostics }: LoadedFleet): string | null {
+  return hasErrors(diagnostics) ? summarizeDiagnostics(diagnostics) : null;
+}
+
 export function unknownStackFault(name: string, fleet: LoadedFleet, revision: Revision): Fault {
+  const error = describeFleetError(fleet);
+  if (error !== null)
+    return new Fault('NOT_FOUND', `cannot find stack ${name} at ${formatRevision(revision)}: ${error}`, {
+      data: { cure: 'correct that file; `windlass validate` shows the details' },
+    });
   const known = [...fleet.stacks.keys(), ...fleet.broken.keys()].sort();
   const suggestion =
     findClosestMatch(name, known) ?? known.find((candidate) => candidate.includes(name) || name.includes(candidate));

@@ -37,6 +37,7 @@ export type EventReason =
   | 'ImageNotFollowed'
   | 'KeptDataRemoved'
   | 'LeaseLost'
+  | 'ProjectSkipped'
   | 'Recovered'
   | 'Rehearsed'
   | 'Replicated'

@@ -2,7 +2,7 @@
 
 import { isEngineUnaccepted } from '../engine-availability.ts';
 import { FAULTS } from '../fault.ts';
-import type { Diagnostic } from '../spec/diagnostic.ts';
+import { type Diagnostic, summarizeDiagnostics } from '../spec/diagnostic.ts';
 import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
@@ -279,15 +279,4 @@ function classifyDiagnostics(diagnostics: readonly Diagnostic[]): Reason {
   if (diagnostics.some((diagnostic) => /CYCLE/.test(diagnostic.code))) return 'DependencyCycle';
   if (diagnostics.some((diagnostic) => /^(RENDER|TEMPLATE)/.test(diagnostic.code))) return 'RenderFailed';
   return 'InvalidSpec';
-}
-
-/** Formats the first error with its position, followed by the number of further errors. */
-function summarizeDiagnostics(diagnostics: readonly Diagnostic[]): string {
-  const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
-  const [first, ...others] = errors.length > 0 ? errors : diagnostics;
-  if (first === undefined) return 'the declaration is not valid';
-  const { place } = first;
-  const position =
-    place === undefined ? '' : `${place.file}${place.line > 0 ? `:${place.line}:${place.column}` : ''}: `;
-  return `${position}${first.summary}${others.length > 0 ? ` (and ${others.length} more)` : ''}`;
 }

@@ -1,7 +1,9 @@
 // Finds the deployed stacks that git no longer declares, and decides whether pruning them needs confirmation.
+
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { describeFleetError } from '../../core/spec/unknown-stack.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -25,9 +27,9 @@ export function planPrune(fleet: LoadedFleet, applied: readonly Applied[], prune
   const undeclared = listUndeclared(fleet, applied);
   const removable = undeclared.filter((record) => record.prune);
   const kept = undeclared.filter((record) => !record.prune);
-  const error = fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
+  const error = describeFleetError(fleet);
   const nodeGuards = findExceededLimits(applied, removable, pruneLimit);
-  const guard = error ? `cannot load the fleet: ${error.summary}` : ([...nodeGuards.values()][0] ?? null);
+  const guard = error ? `cannot load the fleet: ${error}` : ([...nodeGuards.values()][0] ?? null);
   return { removable, kept, guard, ...(error ? {} : { nodeGuards }), digest: digestPruneList(removable) };
 }
 

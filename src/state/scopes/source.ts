@@ -30,6 +30,8 @@ export function defineSourceScope(store: StateStore) {
     /** The last commit that was searched for merged pull requests, by repository and branch. */
     pullRequestScans: new Repository<string>(store, 'pull-request-scan/'),
     statusPublication: new SingleValue<StatusPublication>(store, 'status-publication'),
+    /** The skipped projects and fleet errors that the controller has reported, for as long as they last. */
+    reportedDiagnostics: new Repository<readonly string[]>(store, 'reported-diagnostics/'),
 
     // What the last warning about the files in requests/ covered, so that it is not repeated on every poll.
     skippedRequests: new Repository<number>(store, 'requests-passed-over/'),

@@ -198,3 +198,32 @@ it('adds no second stack for a project that an existing document declares under 
   );
   expect([names, notes]).toMatchObject([['a'], [{ stack: 'live' }]]);
 });
+
+it.each([
+  ['containrrr/watchtower', false, { manager: 0 }],
+  ['containrrr/watchtower', true, { manager: 0 }],
+  ['portainer/portainer-ce', false, { manager: 0 }],
+  ['portainer/portainer-ce', true, undefined],
+])('gives %s beside other services, if running is %s, the replicas %j', (image, isRunning, replicas) => {
+  const file = '/srv/lab/a/compose.yaml';
+  const { written, managers, suspended } = initWith(
+    { 'a/compose.yaml': `${WEB}  manager: { image: ${image} }` },
+    { local: [container('a', file), container('a', file, { service: 'manager', image, isRunning })] },
+  );
+  expect(written['a/stack.yaml']?.replicas).toEqual(replicas);
+  expect(suspended).toEqual([]);
+  expect(managers).toHaveLength(isRunning ? 1 : 0);
+});
+
+it('names the tracked env files that were edited in the checkout', () => {
+  const { notes } = init(
+    {
+      'a/compose.yaml': 'services: { web: { image: nginx, env_file: [b.env, c.env] } }',
+      'a/.env': '',
+      'a/b.env': '',
+      'a/c.env': '',
+    },
+    { 'a/.env': 'A=1', 'a/b.env': 'B=1' },
+  );
+  expect(notes.map(({ text }) => text.split(' ')[0])).toEqual(['a/.env', 'a/b.env']);
+});

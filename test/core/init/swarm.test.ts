@@ -1,3 +1,4 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the variables of scripts
 import { describe, expect, it } from 'vitest';
 import { init, planFiles, WEB } from './plan-files.ts';
 
@@ -79,6 +80,29 @@ describe('Swarm files', () => {
     expect(listSwarmStacks(report)).toEqual(['agent', 'd', 'shop']);
     expect(report.written['a/stack.yaml'].files).toEqual(['compose.yaml', 'prod.yaml']);
     expect(report.reasons).toEqual({});
+  });
+});
+
+describe('a script that chooses its files when it runs', () => {
+  const projects = { 'units/a/compose.yaml': WEB, 'units/b/compose.yaml': WEB, 'other/compose.yaml': WEB };
+
+  it.each([
+    ['units/up.sh', 'for d in */; do docker stack deploy -c "${d}compose.yaml" "${d%/}"; done'],
+    ['units/up.sh', 'for d in *; do (cd $d && docker stack deploy -c compose.yaml $d); done'],
+    ['units/up.sh', 'docker compose -f $1 config | docker stack deploy -c - $2'],
+    ['bin/up', '#!/bin/sh\nDIR=units\ndocker stack deploy "${d##*/}" -c "$ROOT/$DIR/$(basename $d)/compose.yaml"'],
+    ['Makefile', 'up:\n\tdocker stack deploy -c ./units/$$s/compose.yaml $$s'],
+    ['.github/workflows/up.yml', 'run: docker stack deploy -c units/${{ matrix.unit }}/compose.yaml x'],
+  ])('suspends what it may deploy: %s with %j', (path, script) => {
+    const report = init({ ...projects, [path]: script });
+    expect(listSwarmStacks(report)).toEqual(['a', 'b']);
+    expect(report.suspended).toEqual(['a', 'b']);
+  });
+
+  it('suspends nothing if a variable has only one value', () => {
+    const report = init({ ...projects, 'up.sh': 'FILE=units/a/compose.yaml\ndocker stack deploy -c $FILE a' });
+    expect(listSwarmStacks(report)).toEqual(['a']);
+    expect(report.suspended).toEqual([]);
   });
 });
 

@@ -729,7 +729,6 @@ describe('the fleet document', () => {
     });
     expect(loaded.diagnostics).toMatchObject([
       { severity: 'warning', code: 'GROUP_WITHOUT_STACK', help: expect.stringContaining('`blog`') },
-      { code: 'PROJECT_SKIPPED', place: { file: 'teams/old/compose.yaml' } },
       { code: 'PROJECT_SKIPPED', place: { file: 'top/compose.yaml' } },
     ]);
   });

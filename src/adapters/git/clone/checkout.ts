@@ -1,6 +1,8 @@
 // Opens the operator's checkout for `windlass init`: git lists the files, and their text comes from the disk.
+
 import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { computeBlobOid } from '../../../core/blob-oid.ts';
 import type { Checkout } from '../../../core/init/checkout.ts';
 import { MAX_TEXT_BYTES } from '../../../core/spec/yaml.ts';
 import { run } from '../../process/run.ts';
@@ -22,13 +24,22 @@ export async function openCheckout(folder: string): Promise<Checkout> {
     git.find(['config', '--get', 'remote.origin.url']),
   ]);
   const getPath = (entry: string): string => entry.slice(entry.indexOf('\t') + 1);
+  const oids = new Map(staged.map((entry) => [getPath(entry), entry.split(' ')[1]]));
   return {
     folderName: basename(resolve(folder)),
     originUrl,
     prefix: prefix ?? '',
-    tracked: new Set(staged.map(getPath)),
+    tracked: new Set(oids.keys()),
     submodules: staged.filter((entry) => entry.startsWith('160000 ')).map(getPath),
+    links: staged.filter((entry) => entry.startsWith('120000 ')).map(getPath),
     untracked,
+    // Asking git would run the repository's filters, under sudo as root.
+    isEdited(this: Checkout, path) {
+      const oid = oids.get(path);
+      if (oid === undefined || this.links.includes(path) || typeof this.read(path) !== 'string') return false;
+      const actual = computeBlobOid(readFileSync(join(folder, path)));
+      return actual.length === oid.length && actual !== oid;
+    },
     isRoot(path) {
       try {
         return realpathSync(path) === realpathSync(folder);

@@ -2,6 +2,7 @@
 
 import { toSafeLine } from '../../../core/escape-text.ts';
 import { getStatusRef, STATUS_STALE_MS } from '../../../core/published/document.ts';
+import { describeFleetError } from '../../../core/spec/unknown-stack.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { ArchiveCatalog } from '../../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../../operations/context.ts';
@@ -36,6 +37,8 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   await check('source', 'specify the repository with --source', async () => {
     if (source.spec.url === '') return 'not configured; pass --source to check one';
     tip = await source.fetch();
+    const error = describeFleetError((await ctx.reader.read(tip)).fleet);
+    if (error !== null) throw new CheckFailure(error, 'correct that file; `windlass validate` shows the details');
     return `${source.spec.url} ${source.spec.ref} is at ${tip.slice(0, 12)}`;
   });
   if (forge) await check('forge', '', () => checkForge(forge, signal));

@@ -25,6 +25,19 @@ export const Fleet = Type.Object(
         default: ['.', '*/', 'stacks/*/', 'services/*/', 'apps/*/'],
       }),
     ),
+    leftOut: Type.Optional(
+      Type.Array(
+        Type.String({
+          pattern: '^[^/]',
+          maxLength: 4096,
+          description: 'a path relative to the repository root, without a leading `/`',
+        }),
+        {
+          maxItems: 10_000,
+          description: 'the Compose files and folders that are not stacks on purpose, and so get no warning',
+        },
+      ),
+    ),
     defaults: Type.Optional(
       Type.Object(stackSettingFields, { ...strict, description: 'default settings, which each stack can override' }),
     ),

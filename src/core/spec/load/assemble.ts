@@ -34,10 +34,11 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
       });
   }
   for (const [name, duplicates] of [...byName].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const [{ stack, diagnostics, place }] = duplicates;
-    if (duplicates.length > 1) markBroken(name, reportDuplicates(duplicates));
+    const [{ stack, diagnostics }] = duplicates;
+    // Any other error may only follow from the missing defaults and variables.
+    if (fleetError) markBroken(name, [fleetInvalid(fleetError)]);
+    else if (duplicates.length > 1) markBroken(name, reportDuplicates(duplicates));
     else if (!stack || hasErrors(diagnostics)) markBroken(name, diagnostics);
-    else if (fleetError) markBroken(name, [fleetInvalid(fleetError.place ?? place)]);
     else stacks.set(name, stack);
   }
 
@@ -70,7 +71,13 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
       stack && nodeStatus === 'unconfigured' ? [[name, stack] as const] : [],
     ),
   );
+  const suspensions = new Map<string, string>();
+  for (const [name, [{ document }, duplicate]] of byName) {
+    const suspend = document?.value?.suspend;
+    if (suspend && suspend.until === undefined && !duplicate) suspensions.set(name, suspend.reason);
+  }
   return {
+    ...(suspensions.size > 0 ? { suspensions } : {}),
     ...(awaitingNode.size > 0 ? { awaitingNode } : {}),
     commit: ctx.input.listing.commit,
     stacks,

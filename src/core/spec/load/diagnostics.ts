@@ -48,10 +48,10 @@ export function unreadableFileDiagnostic(file: string, text: Exclude<Text, strin
   };
 }
 
-export const fleetInvalid = (place: Place): Diagnostic => ({
+export const fleetInvalid = ({ summary, place = wholeFile('fleet.yaml') }: Diagnostic): Diagnostic => ({
   severity: 'error',
   code: 'FLEET_INVALID',
-  summary: 'fleet.yaml is invalid, so nothing is changed',
+  summary: `fleet.yaml is invalid, so nothing is changed: ${summary}`,
   detail: 'defaults and discovery are not certain until it can be read',
   help: 'correct fleet.yaml',
   place,

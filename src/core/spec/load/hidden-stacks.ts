@@ -2,7 +2,7 @@
 // invalid fleet.yaml. They are reported as broken, so that they are never pruned.
 import { isStrictlyWithin } from '../../paths.ts';
 import { LOCAL_NODE } from '../../state/placement.ts';
-import { getNodeName, getProjectName } from '../../state/stack-id.ts';
+import { getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import type { DeployedStack } from '../loaded.ts';
 import { basename, dirname } from '../repository-path.ts';
@@ -39,8 +39,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
     const path = findObstacle(ctx, stack);
     const diagnostic = path === null ? checkHostSelection(ctx, stack, declarations) : refuse(stack.name, path);
     if (diagnostic) hidden.set(stack.name, diagnostic);
-    else if (fleetError && !stack.isFromArchive && getNodeName(stack.name) !== LOCAL_NODE)
-      hidden.set(stack.name, fleetInvalid(fleetError.place ?? wholeFile('fleet.yaml')));
+    else if (fleetError && !stack.isFromArchive) hidden.set(stack.name, fleetInvalid(fleetError));
   }
 
   const reported = new Set([...hidden.values()].map(({ place }) => place?.file));

@@ -8,14 +8,19 @@ import { wholeFile } from './diagnostics.ts';
 import { findComposeFile } from './file-names.ts';
 
 /** Also matches `docker-compose.prod.yml` and `wiki.compose.yaml`. */
-const COMPOSE_LIKE = /(?:^|[._-])compose(?:[._-].*)?\.ya?ml$/;
+export const COMPOSE_LIKE = /(?:^|[._-])compose(?:[._-].*)?\.ya?ml$/;
+
+const findLeftOut = ({ fleet }: LoadContext, file: string): number =>
+  fleet?.value?.leftOut?.findIndex((path) => isWithin(file, path.replace(/^\.\/|\/$/g, ''))) ?? -1;
 
 export function reportSkipped(ctx: LoadContext, file: string, reason: string, help: string): void {
+  // While fleet.yaml is invalid, it is not known what it covers.
+  if ((ctx.fleet && !ctx.fleet.value) || findLeftOut(ctx, file) >= 0) return;
   ctx.diagnostics.push({
     severity: 'warning',
     code: 'PROJECT_SKIPPED',
     summary: `${file} is skipped: ${reason}`,
-    help,
+    help: `${help}; otherwise list it under \`leftOut\` in fleet.yaml`,
     place: wholeFile(file),
   });
 }
@@ -63,12 +68,14 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
   );
   const projectFolders = new Set(declarations.flatMap(({ project, folder }) => (project ? [folder] : [])));
   const exclusions = ctx.fleet?.value?.discover?.filter((glob) => glob.startsWith('!')) ?? [];
+  // `init` does not edit an existing fleet.yaml.
+  const orInit = ctx.fleet ? '' : ', or run `windlass init`';
   const reportUnlisted = (path: string): void =>
     reportSkipped(
       ctx,
       path,
       'it does not have a default Compose file name',
-      'list it under `files` in a stack.yaml, or run `windlass init`',
+      `to deploy it, list it under \`files\` in a stack.yaml${orInit}`,
     );
   for (const { path } of tree.listing.entries) {
     if (used.has(path)) continue;
@@ -81,21 +88,30 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
     if (path.startsWith('apps/') && tree.entry(`apps/${path.split('/')[1]}/app.yaml`)) continue;
     const main = findComposeFile(tree, folder);
     if (main !== null && main !== path) continue;
-    const exclusion = exclusions.find((glob) => matchGlob(glob.slice(1), folder));
-    if (exclusion)
-      reportSkipped(
-        ctx,
-        path,
-        `\`discover\` excludes it with "${exclusion}"`,
-        'to deploy it, remove that entry from fleet.yaml',
-      );
-    else if (main === null) reportUnlisted(path);
+    if (exclusions.some((glob) => matchGlob(glob.slice(1), folder))) continue;
+    if (main === null) reportUnlisted(path);
     else
       reportSkipped(
         ctx,
         path,
         '`discover` does not match its folder',
-        `to deploy it, add "${folder || '.'}/" to \`discover\` in fleet.yaml, or run \`windlass init\``,
+        `to deploy it, add "${folder || '.'}/" to \`discover\` in fleet.yaml${orInit}`,
       );
+  }
+}
+
+/** `leftOut` only silences a warning. If it removed a stack, a mistaken entry would uninstall that stack. */
+export function reportDeclaredLeftOut(ctx: LoadContext, declarations: readonly Declaration[]): void {
+  for (const { name, project } of declarations) {
+    const [file] = project?.layout.files ?? [];
+    const index = file === undefined ? -1 : findLeftOut(ctx, file);
+    if (index < 0 || !ctx.fleet) continue;
+    ctx.diagnostics.push({
+      severity: 'warning',
+      code: 'PROJECT_NOT_LEFT_OUT',
+      summary: `${file} is under \`leftOut\`, but is declared as the stack \`${name}\``,
+      help: 'remove this entry; or, to remove the stack, delete its stack.yaml and exclude its folder in `discover`',
+      place: ctx.fleet.place(['leftOut', index]),
+    });
   }
 }
