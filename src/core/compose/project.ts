@@ -10,6 +10,7 @@ type Quantity = number | string;
 
 export interface ComposeProject extends Keys<'configs' | 'secrets', Named<ComposeFile>> {
   readonly name?: string;
+  readonly models?: object;
   readonly services: Named<ComposeService>;
   readonly networks?: Named<ComposeNetwork | null>;
   readonly volumes?: Named<ComposeResource | null>;
@@ -18,10 +19,16 @@ export interface ComposeProject extends Keys<'configs' | 'secrets', Named<Compos
 /** It names the keys that Windlass reads. The parsed object keeps all others. */
 export interface ComposeService
   extends Keys<'image' | 'platform' | 'pull_policy' | 'container_name' | 'hostname' | 'user' | 'working_dir'>,
-    Keys<'restart' | 'stop_signal' | 'stop_grace_period' | 'network_mode' | 'pid' | 'ipc' | 'isolation' | 'cpuset'>,
+    Keys<'restart' | 'stop_signal' | 'stop_grace_period' | 'network_mode' | 'pid' | 'ipc' | 'userns_mode'>,
+    Keys<'isolation' | 'cpuset'>,
+    Keys<'provider' | 'models', object>,
     Keys<'init' | 'tty' | 'stdin_open' | 'read_only' | 'privileged' | 'use_api_socket', boolean>,
-    Keys<'cpus' | 'cpu_shares' | 'mem_limit' | 'mem_reservation' | 'pids_limit' | 'oom_score_adj', Quantity>,
-    Keys<'cap_add' | 'cap_drop' | 'group_add' | 'profiles' | 'tmpfs' | 'volumes_from', readonly string[]>,
+    Keys<'cpus' | 'cpu_shares' | 'pids_limit' | 'oom_score_adj', Quantity>,
+    Keys<'mem_limit' | 'mem_reservation' | 'mem_swappiness' | 'memswap_limit' | 'shm_size', Quantity>,
+    Keys<
+      'cap_add' | 'cap_drop' | 'group_add' | 'security_opt' | 'profiles' | 'tmpfs' | 'volumes_from',
+      readonly string[]
+    >,
     Keys<'dns' | 'dns_opt' | 'dns_search' | 'extra_hosts' | 'links' | 'external_links', readonly string[]>,
     Keys<'command' | 'entrypoint', readonly string[] | null>,
     Keys<'labels' | 'sysctls', Named<string>>,
@@ -37,7 +44,8 @@ export interface ComposeService
   readonly ports?: readonly ComposePort[];
   readonly networks?: Named<ComposeAttachment | null>;
   readonly devices?: readonly (string | (Keys<'target' | 'permissions'> & { readonly source: string }))[];
-  readonly gpus?: readonly object[];
+  readonly gpus?: readonly DeviceRequest[];
+  readonly blkio_config?: Named<number | readonly object[]>;
   readonly ulimits?: Named<number | Keys<'soft' | 'hard', number>>;
   readonly logging?: Keys<'driver'> & Keys<'options', Named<string>>;
   readonly credential_spec?: Keys<'file' | 'registry'>;
@@ -46,12 +54,13 @@ export interface ComposeService
 
 export type ComposeHook = Keys<'user'> & Keys<'environment', Named<string>> & { readonly command: readonly string[] };
 
-export interface ComposeBuild extends Keys<'dockerfile' | 'dockerfile_inline' | 'target'> {
+export interface ComposeBuild
+  extends Keys<'dockerfile' | 'dockerfile_inline'>,
+    Pick<ComposeService, 'labels' | 'secrets' | 'ulimits'> {
   readonly context: string;
   readonly additional_contexts?: Named<string>;
   readonly args?: Named<string | null>;
-  readonly labels?: Named<string>;
-  readonly secrets?: readonly ComposeFileUse[];
+  readonly ssh?: readonly string[];
   readonly tags?: readonly string[];
 }
 
@@ -69,8 +78,9 @@ export interface ComposeDeploy
 
 type Update = Keys<'delay' | 'monitor' | 'order' | 'failure_action'> &
   Keys<'parallelism' | 'max_failure_ratio', number>;
+type DeviceRequest = Keys<'device_ids', readonly string[]> & Keys<'count', number>;
 type Allocation = Keys<'cpus' | 'memory' | 'pids', Quantity> &
-  Keys<'devices', readonly object[]> &
+  Keys<'devices', readonly DeviceRequest[]> &
   Keys<'generic_resources', readonly Keys<'discrete_resource_spec', Keys<'kind'> & Keys<'value', number>>[]>;
 
 export interface ComposeHealthcheck extends Keys<'interval' | 'timeout' | 'start_period' | 'start_interval'> {
@@ -80,13 +90,12 @@ export interface ComposeHealthcheck extends Keys<'interval' | 'timeout' | 'start
 }
 
 /** An entry of a service's `volumes`, which Compose always prints in the long syntax. */
-export interface ComposeMount {
+export interface ComposeMount extends Keys<'source' | 'consistency'> {
   readonly type: string;
-  readonly source?: string;
   readonly target: string;
   readonly read_only?: boolean;
-  readonly bind?: Keys<'propagation' | 'selinux' | 'recursive'> & Keys<'create_host_path', boolean>;
-  readonly volume?: Keys<'subpath'> & Keys<'nocopy', boolean>;
+  readonly bind?: Keys<'propagation' | 'selinux' | 'recursive', string | undefined> & Keys<'create_host_path', boolean>;
+  readonly volume?: Keys<'subpath'> & Keys<'nocopy', boolean> & Keys<'labels', Named<string>>;
   readonly tmpfs?: Keys<'size', Quantity> & Keys<'mode', number>;
   readonly image?: Keys<'subpath'>;
 }
@@ -108,7 +117,7 @@ export type ComposeFile = ComposeResource & Keys<'file' | 'content' | 'environme
 export interface ComposeNetwork extends ComposeResource, Keys<'internal' | 'attachable' | 'enable_ipv6', boolean> {
   readonly ipam?: Keys<'driver'> &
     Keys<'options', Named<string>> &
-    Keys<'config', readonly Keys<'subnet' | 'gateway' | 'ip_range'>[]>;
+    Keys<'config', readonly (Keys<'subnet' | 'gateway' | 'ip_range'> & Keys<'aux_addresses', object>)[]>;
 }
 
 /** Compose doubles every `$` in its output, in keys too. */

@@ -1,4 +1,5 @@
 // Parses the entries of a job's `volumes`, which use Compose's short syntax.
+import type { ComposeMount } from '../compose/project.ts';
 
 export interface Mount {
   readonly kind: 'bind' | 'volume';
@@ -21,21 +22,14 @@ export function parseJobMount(text: string): Mount | null {
 }
 
 /** The options of a mount in Compose's long syntax. */
-export interface MountOptions {
-  readonly consistency?: string;
-  readonly bind?: {
-    readonly create_host_path?: boolean;
-    readonly propagation?: string | undefined;
-    readonly selinux?: string | undefined;
-    readonly recursive?: string;
-  };
-  readonly volume?: {
-    readonly nocopy?: boolean;
-    readonly subpath?: string;
-    readonly labels?: Readonly<Record<string, string>>;
-  };
-  readonly tmpfs?: { readonly size?: string | number; readonly mode?: number };
-  readonly image?: { readonly subpath?: string };
+export type MountOptions = Omit<ComposeMount, 'type' | 'source' | 'target' | 'read_only'>;
+
+/** Converts a job's mount to the long syntax, or returns null. `locate` finds the host path of a bind source. */
+export function toComposeMount(text: string, locate: (source: string) => string): ComposeMount | null {
+  const mount = parseJobMount(text);
+  if (!mount) return null;
+  const source = mount.kind === 'bind' ? locate(mount.source) : mount.source;
+  return { type: mount.kind, source, target: mount.target, read_only: mount.readOnly, ...parseMountOptions(text) };
 }
 
 /** Reads the flags after the second colon of the short syntax. */

@@ -1,8 +1,16 @@
 // Digests the mounted files of a service, which Compose's config hash ignores.
+
 import { createHash } from 'node:crypto';
+import {
+  type ComposeFile,
+  type ComposeProject,
+  listMounts,
+  listServiceFiles,
+  unescapeDollars,
+} from '../compose/project.ts';
 import { isWithin } from '../paths.ts';
 import type { MountedContent } from '../state/desired.ts';
-import type { ComposeJson, ProjectContext } from './project-context.ts';
+import type { ProjectContext } from './project-context.ts';
 
 export const digestParts = (...parts: readonly string[]): string => {
   const hash = createHash('sha256');
@@ -15,7 +23,7 @@ export function digestContent(
   context: Pick<ProjectContext, 'treeDir' | 'files' | 'salt' | 'decrypted' | 'overlayContent'>,
   path: string,
 ): string | null {
-  const decrypted = context.decrypted?.find((file) => file.path === path.replaceAll('$$', '$'));
+  const decrypted = context.decrypted?.find((file) => file.path === unescapeDollars(path));
   if (decrypted) return decrypted.digest;
   const root = `${context.treeDir}/`;
   const overlay = context.overlayContent?.get(path);
@@ -38,7 +46,7 @@ export function digestContent(
  * Returns the inline content that Compose copies into a new container. It may be secret, so digest it only with the
  * salt.
  */
-export function getInjectedContent(context: ProjectContext, definition: ComposeJson): readonly (string | null)[] {
+export function getInjectedContent(context: ProjectContext, definition: ComposeFile): readonly (string | null)[] {
   const { content = null, environment = null } = definition;
   if (environment === null) return [content, null];
   const isSet = Object.hasOwn(context.environment, environment);
@@ -46,50 +54,29 @@ export function getInjectedContent(context: ProjectContext, definition: ComposeJ
 }
 
 /** The host paths that a service mounts, as binds, configs or secrets. */
-export function listFileMounts(model: ComposeJson, name: string): string[] {
-  const service = model.services[name];
-  return [
-    ...(service.volumes ?? []).flatMap((volume: ComposeJson) => (volume.type === 'bind' ? volume.source : [])),
-    ...['configs', 'secrets'].flatMap((kind) =>
-      (service[kind] ?? []).flatMap((use: ComposeJson) => model[kind]?.[use.source]?.file ?? []),
-    ),
-  ];
-}
+export const listFileMounts = (model: ComposeProject, name: string): string[] => [
+  ...listMounts(model, name).flatMap(({ type, source }) => (type === 'bind' ? source : [])),
+  ...listServiceFiles(model, name).flatMap(({ definition }) => definition.file ?? []),
+];
 
 function digestMount(context: ProjectContext, source: string): Pick<MountedContent, 'digest' | 'realSource'> {
   const link = context.inputs?.links.get(source);
   return link ? { digest: link.digest, realSource: link.path } : { digest: digestContent(context, source) ?? '' };
 }
 
-export function listMountedContent(context: ProjectContext, model: ComposeJson, name: string): MountedContent[] {
-  const service = model.services[name];
+export function listMountedContent(context: ProjectContext, model: ComposeProject, name: string): MountedContent[] {
   const onChange = context.extensions[name]?.onFileChange ?? { kind: 'recreate' };
   const mounts: MountedContent[] = [];
-  for (const volume of service.volumes ?? []) {
-    if (volume.type !== 'bind') continue;
-    const content = digestMount(context, volume.source);
-    if (content.digest)
-      mounts.push({ kind: 'bind', source: volume.source, target: volume.target, ...content, onChange });
+  for (const { type, source, target } of listMounts(model, name))
+    if (type === 'bind') mounts.push({ kind: 'bind', source, target, ...digestMount(context, source), onChange });
+  for (const { kind, source, path, target = path, definition } of listServiceFiles(model, name)) {
+    const { file, external } = definition;
+    if (external) continue;
+    const content = file
+      ? digestMount(context, file)
+      : { digest: digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition))) };
+    // Content that Compose injects at creation cannot be refreshed in place, regardless of onFileChange.
+    mounts.push({ kind, source: file ?? source, target, ...content, onChange: file ? onChange : { kind: 'recreate' } });
   }
-  for (const kind of ['config', 'secret'] as const) {
-    for (const use of service[`${kind}s`] ?? []) {
-      const definition = model[`${kind}s`]?.[use.source];
-      if (!definition || definition.external) continue;
-      const target = use.target ?? (kind === 'config' ? `/${use.source}` : `/run/secrets/${use.source}`);
-      const content = definition.file
-        ? digestMount(context, definition.file)
-        : { digest: digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition))) };
-      // Content that Compose injects at creation cannot be refreshed in place, regardless of onFileChange.
-      const injected = !definition.file;
-      if (content.digest)
-        mounts.push({
-          kind,
-          source: definition.file ?? use.source,
-          target,
-          ...content,
-          onChange: injected ? { kind: 'recreate' } : onChange,
-        });
-    }
-  }
-  return mounts;
+  return mounts.filter(({ digest }) => digest !== '');
 }

@@ -1,5 +1,11 @@
 // Builds a stack's desired state from the output of `docker compose config --format json`.
-
+import {
+  type ComposeProject,
+  type ComposeService,
+  getResourceName,
+  listMounts,
+  parseEscapedProject,
+} from '../compose/project.ts';
 import type {
   Desired,
   DesiredNetwork,
@@ -14,7 +20,7 @@ import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
 import { digestDesired } from './desired-digest.ts';
-import type { ComposeJson, ProjectContext, ServiceExtension } from './project-context.ts';
+import type { ProjectContext, ServiceExtension } from './project-context.ts';
 import { parseRawJson } from './raw-json.ts';
 import { findSecretValues } from './secrets/secret-values.ts';
 import { findTokens } from './secrets/token.ts';
@@ -29,14 +35,14 @@ const RESTART_POLICIES: Readonly<Record<string, string>> = {
   always: 'always',
 };
 
-function readRestartPolicy(service: ComposeJson): string {
+function readRestartPolicy(service: ComposeService): string {
   const policy = service.deploy?.restart_policy;
   const [condition, attempts] = policy ? [policy.condition, policy.max_attempts] : (service.restart ?? '').split(':');
-  const name = RESTART_POLICIES[condition] ?? 'no';
+  const name = RESTART_POLICIES[condition ?? ''] ?? 'no';
   return name === 'on-failure' && toNumber(attempts) > 0 ? `on-failure:${toNumber(attempts)}` : name;
 }
 
-function readResources(service: ComposeJson): Resources {
+function readResources(service: ComposeService): Resources {
   const limits = service.deploy?.resources?.limits ?? {};
   const reservations = service.deploy?.resources?.reservations ?? {};
   return {
@@ -65,7 +71,7 @@ export const mayBeSecret = (text: string, secretValues: readonly string[]): bool
  * digests.
  */
 function flattenService(
-  service: ComposeJson,
+  service: ComposeService,
   salt: string,
   secretValues: readonly string[] = [],
 ): Pick<DesiredService, 'fields' | 'exact'> {
@@ -90,7 +96,7 @@ function flattenService(
   return Object.keys(exact).length > 0 ? { fields, exact } : { fields };
 }
 
-function readPorts(service: ComposeJson): PublishedPort[] {
+function readPorts(service: ComposeService): PublishedPort[] {
   const ports: PublishedPort[] = [];
   for (const port of service.ports ?? []) {
     const [from, to] = String(port.published ?? '').split('-');
@@ -106,19 +112,16 @@ function readPorts(service: ComposeJson): PublishedPort[] {
   return ports;
 }
 
-function detectOneShot(model: ComposeJson, name: string, extension: ServiceExtension | undefined): boolean | null {
-  for (const other of Object.values<ComposeJson>(model.services))
+function detectOneShot(model: ComposeProject, name: string, extension: ServiceExtension | undefined): boolean | null {
+  for (const other of Object.values(model.services))
     if (other.depends_on?.[name]?.condition === 'service_completed_successfully') return true;
   if (extension?.oneShot !== undefined) return extension.oneShot;
-  const service = model.services[name];
+  const service = model.services[name] ?? {};
   if ((service.ports ?? []).length > 0 || (service.healthcheck && !service.healthcheck.disable)) return false;
   return null;
 }
 
-const getResourceName = (definitions: ComposeJson, key: string, project: string): string =>
-  definitions?.[key]?.name ?? `${project}_${key}`;
-
-function readExternalContainers(service: ComposeJson): Pick<DesiredService, 'strangers'> {
+function readExternalContainers(service: ComposeService): Pick<DesiredService, 'strangers'> {
   const modes: readonly unknown[] = [service.network_mode, service.pid, service.ipc];
   const names = modes.flatMap((mode) =>
     typeof mode === 'string' && /^container:./.test(mode) ? [mode.slice(10)] : [],
@@ -126,7 +129,7 @@ function readExternalContainers(service: ComposeJson): Pick<DesiredService, 'str
   return names.length === 0 ? {} : { strangers: [...new Set(names)] };
 }
 
-export function getImageName(project: string, name: string, service: ComposeJson): string {
+export function getImageName(project: string, name: string, service: ComposeService): string {
   return service.image ?? `${project}-${name}`;
 }
 
@@ -135,7 +138,7 @@ export function getImageName(project: string, name: string, service: ComposeJson
  * output.
  */
 export function buildDesired(context: ProjectContext, text: string): Desired {
-  const model: ComposeJson = JSON.parse(text);
+  const model = { ...parseEscapedProject(text), name: context.project };
   const raw = parseRawJson(text);
   const hashes = hashRawProject(raw);
   const laterHashes = hashRawProject(toLaterDialect(raw));
@@ -143,24 +146,24 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
   const secretValues = [...new Set([...findSecretValues(model), ...(context.secretValues ?? [])])].filter(
     (value) => value.length >= 4,
   );
-  const services: DesiredService[] = Object.keys(model.services ?? {})
+  const services: DesiredService[] = Object.keys(model.services)
     .sort()
     .map((name) => {
-      const service = model.services[name];
+      const service = model.services[name] ?? {};
       const hash = hashes.services.get(name);
       if (!hash) throw new Error(`no hash for service ${name}`);
       const laterHash = laterHashes.services.get(name)?.hash ?? hash.hash;
       const labels: Record<string, string> = service.labels ?? {};
       const bases = context.inputs?.builds.get(name)?.bases ?? [];
       const fixed = context.inputs?.services.get(name)?.digest;
-      const named: [string, string][] = (service.volumes ?? [])
-        .filter((volume: ComposeJson) => volume.type === 'volume' && volume.source)
-        .map((volume: ComposeJson) => [volume.target, getResourceName(model.volumes, volume.source, project)]);
+      const named = listMounts(model, name).flatMap(({ target, named }) =>
+        named ? [[target, named.name] as const] : [],
+      );
       const networks = service.network_mode
         ? []
-        : Object.entries<ComposeJson>(service.networks ?? { default: null }).map(([key, use]) => ({
-            name: getResourceName(model.networks, key, project),
-            aliases: [name, ...((use?.aliases ?? []) as string[])],
+        : Object.entries(service.networks ?? { default: null }).map(([key, use]) => ({
+            name: getResourceName(model, 'networks', key),
+            aliases: [name, ...(use?.aliases ?? [])],
           }));
       return {
         name,
@@ -189,7 +192,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         mounts: listMountedContent(context, model, name),
         ...(fixed ? { fixedInputs: fixed } : {}),
         ports: readPorts(service),
-        dependsOn: Object.entries<ComposeJson>(service.depends_on ?? {}).map(([other, rule]) => ({
+        dependsOn: Object.entries(service.depends_on ?? {}).map(([other, rule]) => ({
           service: other,
           condition: rule?.condition ?? 'service_started',
           ...(rule?.restart === true ? { restart: true as const } : {}),
@@ -197,22 +200,22 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         ...flattenService(service, context.salt, secretValues),
       } satisfies DesiredService;
     });
-  const networks: DesiredNetwork[] = Object.entries<ComposeJson>(model.networks ?? {}).map(([key, network]) => ({
+  const networks: DesiredNetwork[] = Object.entries(model.networks ?? {}).map(([key, network]) => ({
     key,
-    name: network?.name ?? `${project}_${key}`,
+    name: getResourceName(model, 'networks', key),
     external: Boolean(network?.external),
     hash: network?.external ? '' : (hashes.networks.get(key) ?? ''),
     internal: Boolean(network?.internal),
   }));
-  const volumes: DesiredVolume[] = Object.entries<ComposeJson>(model.volumes ?? {}).map(([key, volume]) => ({
+  const volumes: DesiredVolume[] = Object.entries(model.volumes ?? {}).map(([key, volume]) => ({
     key,
-    name: volume?.name ?? `${project}_${key}`,
+    name: getResourceName(model, 'volumes', key),
     external: Boolean(volume?.external),
     hash: volume?.external ? '' : (hashes.volumes.get(key) ?? ''),
   }));
   const owners = context.owners.map((owner) => ({
     ...owner,
-    volume: getResourceName(model.volumes, owner.volume, project),
+    volume: getResourceName(model, 'volumes', owner.volume),
   }));
   return {
     stack: context.stack,
@@ -230,7 +233,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
   };
 }
 
-function readPullPolicy(service: ComposeJson): DesiredService['pullPolicy'] {
+function readPullPolicy(service: ComposeService): DesiredService['pullPolicy'] {
   const policy = service.pull_policy;
   if (policy === 'always' || policy === 'never' || policy === 'build') return policy;
   return 'missing';

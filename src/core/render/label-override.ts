@@ -1,9 +1,10 @@
 // Adds content digests as labels, so that Compose recreates a service when its files change.
+import { type ComposeProject, parseEscapedProject } from '../compose/project.ts';
 import type { MountedContent } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import { hashProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
-import type { ComposeJson, ProjectContext } from './project-context.ts';
+import type { ProjectContext } from './project-context.ts';
 import { getRawEntries, getRawField, parseRawJson, stringifyRawJson, toJs } from './raw-json.ts';
 
 const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
@@ -11,10 +12,10 @@ const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedCo
 
 /** Builds the Compose override, as JSON, that adds Windlass's labels. Returns null if no service needs one. */
 export function buildLabelOverride(context: ProjectContext, text: string): string | null {
-  const model: ComposeJson = JSON.parse(text);
+  const model = parseEscapedProject(text);
   const services: Record<string, unknown> = {};
   const { services: hashes } = hashProject(text);
-  for (const name of Object.keys(model.services ?? {})) {
+  for (const name of Object.keys(model.services)) {
     const labels: Record<string, string> = {};
     const mounts = filterRecreating(listMountedContent(context, model, name));
     const contents = mounts.flatMap((mount) => [mount.target, mount.digest]);
@@ -37,12 +38,9 @@ export function buildLabelOverride(context: ProjectContext, text: string): strin
 const ENVIRONMENT_KEY = 'x-windlass-environment';
 const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
-function buildEnvironmentQuery(model: ComposeJson): Readonly<Record<string, string>> {
-  const definitions = [
-    ...Object.values<ComposeJson>(model.configs ?? {}),
-    ...Object.values<ComposeJson>(model.secrets ?? {}),
-  ];
-  const names = definitions.map((definition) => definition?.environment).filter((name) => VARIABLE.test(name ?? ''));
+function buildEnvironmentQuery(model: ComposeProject): Readonly<Record<string, string>> {
+  const definitions = [model.configs, model.secrets].flatMap((section) => Object.values(section ?? {}));
+  const names = definitions.map(({ environment = '' }) => environment).filter((name) => VARIABLE.test(name));
   return Object.fromEntries(names.map((name) => [name, `\${${name}-}`]));
 }
 

@@ -1,7 +1,10 @@
 // Gives a restored stack its own volumes and folders in place of those that its Compose file does not name or own.
+
 import { join, normalize } from 'node:path';
 import { sha256Hex } from '../archive/canonical-json.ts';
 import { archivedHostPath } from '../archive/sealed-path.ts';
+import type { Draft } from '../compose/edit-model.ts';
+import { type ComposeProject, escapeDollars, parseEscapedProject } from '../compose/project.ts';
 import { isWithin } from '../paths.ts';
 import { rewriteMountSources } from './mounts/mount-sources.ts';
 
@@ -30,12 +33,6 @@ export const isAnonymousKey = (key: string): boolean => /^windlass-anonymous-[0-
 export const toAnonymousName = (project: string, archive: string, { service, target }: AnonymousMount): string =>
   hash(project, archive, service, target);
 
-interface ComposeModel {
-  name?: string;
-  volumes?: Record<string, object>;
-  services?: Record<string, { volumes?: { readonly target?: string; readonly [key: string]: unknown }[] }>;
-}
-
 /** `text` is the output of `docker compose config`. The result must go through Compose again before it is hashed. */
 export function withPrivateData(text: string, data: PrivateData, treeDir: string): string {
   const { volumes = [], paths = [], anonymous = [] } = data;
@@ -43,17 +40,17 @@ export function withPrivateData(text: string, data: PrivateData, treeDir: string
   const relocated = rewriteMountSources(text, ({ kind, path }) =>
     kind === 'bind' && isPrivate(path) ? join(treeDir, archivedHostPath(path)) : undefined,
   );
-  const model = JSON.parse(relocated) as ComposeModel;
+  const model = parseEscapedProject(relocated) as Draft<ComposeProject>;
   const declared = { ...model.volumes };
   for (const key of volumes) if (Object.hasOwn(declared, key)) declared[key] = { name: `${model.name}_${key}` };
   for (const mount of anonymous) {
-    const service = model.services?.[mount.service];
+    const service = model.services[mount.service];
     if (!service) continue;
     const key = toAnonymousKey(mount);
-    const target = mount.target.replaceAll('$', '$$$$');
+    const target = escapeDollars(mount.target);
     const existing = service.volumes?.find((other) => normalize(`${other.target}/`) === normalize(`${target}/`));
     // The revision mounts something else there, so the anonymous volume came from a deploy that failed.
-    if (existing && (existing['type'] !== 'volume' || existing['source'])) continue;
+    if (existing && (existing.type !== 'volume' || existing.source)) continue;
     declared[key] = { name: mount.name };
     service.volumes = [
       ...(service.volumes ?? []).filter((other) => other !== existing),

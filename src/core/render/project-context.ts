@@ -52,6 +52,3 @@ export interface ProjectContext {
   /** Salts the digests of possibly secret values, so that they cannot be guessed without the state directory. */
   readonly salt: string;
 }
-
-// biome-ignore lint/suspicious/noExplicitAny: Compose's own output, read defensively below
-export type ComposeJson = any;

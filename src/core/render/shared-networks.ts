@@ -1,4 +1,5 @@
 // Lets a project join a network that it declares but another project created.
+import { parseEscapedProject } from '../compose/project.ts';
 import type { Model } from '../state/desired.ts';
 import type { ObservedNetwork } from '../state/observed.ts';
 
@@ -12,7 +13,7 @@ export function joinSharedNetworks(
   project: string,
   existing: readonly Pick<ObservedNetwork, 'name' | 'project' | 'configHash'>[],
 ): Model {
-  const parsed = JSON.parse(model.text) as { networks?: Record<string, { name?: string; external?: boolean } | null> };
+  const parsed = parseEscapedProject(model.text);
   const shared = Object.entries(parsed.networks ?? {}).flatMap(([key, definition]) => {
     const owners = existing.filter(({ name }) => name === definition?.name).map((network) => network.project);
     const isShared = !definition?.external && !owners.includes(project) && owners.some((owner) => owner !== '');

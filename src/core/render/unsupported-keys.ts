@@ -1,13 +1,13 @@
 // Finds the keys that Docker Compose acts on, but Windlass does not.
+import type { ComposeProject } from '../compose/project.ts';
 import { describeKey, type KeyFinding } from '../swarm/translate/key-finding.ts';
-import type { ComposeJson } from './project-context.ts';
 
 const TIMED_PULL_POLICY = /^(?:daily|weekly|refresh|every_.*)$/;
 
 /** For a stack with `runtime: compose`. */
-export function findUnsupportedKeys(project: ComposeJson): KeyFinding[] {
+export function findUnsupportedKeys(project: ComposeProject): KeyFinding[] {
   const findings: KeyFinding[] = [];
-  for (const [name, service] of Object.entries<ComposeJson>(project.services ?? {})) {
+  for (const [name, service] of Object.entries(project.services)) {
     if (service.provider) {
       const path = ['services', name, 'provider'];
       findings.push({

@@ -1,7 +1,6 @@
 // Compares a stack's configs and secrets with those of the cluster.
-import { posix } from 'node:path';
+import { type ComposeMount, getFilePath } from '../compose/project.ts';
 import { Fault } from '../fault.ts';
-import type { ComposeJson } from '../render/project-context.ts';
 import type { DesiredSwarm, DesiredSwarmFile, SwarmFileKind } from './desired.ts';
 import { FILE_LABEL } from './file-names.ts';
 import {
@@ -15,7 +14,7 @@ import {
 
 export interface ServiceFiles extends Required<Pick<ContainerSpec, 'Configs' | 'Secrets'>> {
   /** Replaces the service's `volumes`, in Compose's long syntax. It lacks the bind mounts that became configs. */
-  readonly volumes: readonly ComposeJson[];
+  readonly volumes: readonly ComposeMount[];
 }
 
 export interface SwarmFiles {
@@ -63,10 +62,6 @@ const listUses = (container: ContainerSpec | undefined): readonly FileUse[] => [
     ({ SecretName, File }): FileUse => ({ kind: 'secret', name: SecretName, file: File }),
   ),
 ];
-
-/** The absolute path in the container. */
-export const getFilePath = (kind: SwarmFileKind, target: string): string =>
-  posix.resolve(kind === 'config' ? '/' : '/run/secrets', target);
 
 const withContainer = (spec: ServiceSpec, fields: Partial<ContainerSpec>): ServiceSpec => ({
   ...spec,

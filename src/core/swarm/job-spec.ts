@@ -1,8 +1,8 @@
 // Builds the spec of the Swarm service that runs a hook job, from the job's settings and those of its service.
+import type { ComposeProject } from '../compose/project.ts';
 import { Fault } from '../fault.ts';
 import type { ContainerJob } from '../hook/job.ts';
-import { parseJobMount, parseMountOptions } from '../hook/mount.ts';
-import type { ComposeJson } from '../render/project-context.ts';
+import { toComposeMount } from '../hook/mount.ts';
 import type { Desired } from '../state/desired.ts';
 import { locateBindSource } from '../state/relative-bind.ts';
 import type { SwarmModel } from './desired.ts';
@@ -18,8 +18,7 @@ export interface JobSpecInput {
   readonly job: ContainerJob;
   readonly desired: Pick<Desired, 'project' | 'projectDir' | 'networks' | 'privatePaths' | 'sandbox'>;
   readonly model: SwarmModel;
-  /** Compose's output after `unescapeModel`. */
-  readonly project: ComposeJson;
+  readonly project: ComposeProject;
 }
 
 const STOP_GRACE_NS = 5e9;
@@ -104,16 +103,14 @@ function buildMounts(input: JobSpecInput, volumes: readonly string[], inherited:
 }
 
 function buildMount({ job, desired, project }: JobSpecInput, text: string): Mount {
-  const { kind, source, target, readOnly } = parseJobMount(text) ?? fail(job, `invalid mount: ${text}`);
-  if (kind === 'bind' && !source.startsWith('/')) fail(job, `${source} is not on the nodes of the Swarm`);
-  if (kind === 'volume' && source !== '' && !project.volumes?.[source]) fail(job, `the stack has no volume ${source}`);
-  return translateMount(project, desired.project, {
-    type: kind,
-    source: kind === 'bind' ? locateBindSource(desired, source) : source,
-    target,
-    read_only: readOnly,
-    ...parseMountOptions(text),
-  });
+  const locate = (source: string): string =>
+    source.startsWith('/')
+      ? locateBindSource(desired, source)
+      : fail(job, `${source} is not on the nodes of the Swarm`);
+  const mount = toComposeMount(text, locate) ?? fail(job, `invalid mount: ${text}`);
+  const { type, source } = mount;
+  if (type === 'volume' && source && !project.volumes?.[source]) fail(job, `the stack has no volume ${source}`);
+  return translateMount(project, desired.project, mount);
 }
 
 function fail(job: ContainerJob, reason: string): never {

@@ -1,5 +1,6 @@
 // The Compose files of a stack as they are written, to trace a key of Compose's output back to its position.
-import type { ComposeJson } from '../../core/render/project-context.ts';
+import type { ComposeProject } from '../../core/compose/project.ts';
+import { asMap, getAt } from '../../core/json.ts';
 import type { Place } from '../../core/spec/diagnostic.ts';
 import type { Parsed, Path } from '../../core/spec/yaml.ts';
 
@@ -9,9 +10,6 @@ interface Source {
   readonly path: Path;
   readonly mountPath: Path;
 }
-
-const getAt = (value: unknown, path: Path): unknown =>
-  path.reduce<ComposeJson>((parent, key) => (typeof parent === 'object' ? parent?.[key] : undefined), value);
 
 export class ComposeSources {
   /** The later sources override the earlier ones. */
@@ -36,7 +34,7 @@ export class ComposeSources {
    * The position of the key, or of its nearest written parent. Compose merges lists and expands port ranges, so an
    * item is found by its content if `project`, which is Compose's output, is given.
    */
-  locate(path: Path, project?: ComposeJson): Place | undefined {
+  locate(path: Path, project?: ComposeProject): Place | undefined {
     const position = path.findIndex((key) => typeof key === 'number');
     if (project && position > 0) {
       const item = getAt(project, path.slice(0, position + 1));
@@ -67,11 +65,12 @@ export class ComposeSources {
 }
 
 /** Ports and mounts are recognised by their target, in the short syntax too. */
-function isSameItem(written: ComposeJson, item: ComposeJson): boolean {
-  if (item?.target === undefined) return written === (item?.source ?? item);
-  if (typeof written === 'object') return String(written?.target) === String(item.target);
+function isSameItem(written: unknown, item: unknown): boolean {
+  const { source = item, target, published = target } = asMap(item);
+  if (target === undefined) return written === source;
+  if (typeof written === 'object') return String(asMap(written).target) === String(target);
   const parts = String(written)
     .replace(/\/(?:tcp|udp|sctp)$/, '')
     .split(':');
-  return [item.target, item.published ?? item.target].every((part) => parts.includes(String(part)));
+  return [target, published].every((part) => parts.includes(String(part)));
 }

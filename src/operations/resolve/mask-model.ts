@@ -1,16 +1,16 @@
 // Prepares a resolved Compose project for display by masking secret tokens and secret values.
+import { parseEscapedProject } from '../../core/compose/project.ts';
+import { getAt } from '../../core/json.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Desired } from '../../core/state/desired.ts';
 
 /** Returns the project as JSON data. Variables and build arguments that are masked in `desired` become `(secret)`. */
 export function maskModel(text: string, desired: Desired, redact: (text: string) => string): unknown {
-  const model = redactValues(JSON.parse(replaceTokens(text, () => '(secret)')), redact) as {
-    services?: Record<string, Record<string, unknown>>;
-  };
+  const model = redactValues(parseEscapedProject(replaceTokens(text, () => '(secret)')), redact);
   for (const service of desired.services)
     for (const [path, value] of Object.entries(service.fields)) {
       if (!value.startsWith('~')) continue;
-      maskField(model.services?.[service.name], path);
+      maskField(getAt(model, ['services', service.name]), path);
     }
   return model;
 }

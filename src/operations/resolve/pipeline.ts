@@ -1,6 +1,7 @@
 // One uncached resolve: declaration → Compose model → opened secrets → desired state.
 
 import { createHash } from 'node:crypto';
+import { parseEscapedProject, unescapeDollars } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { carryDigests } from '../../core/render/carry-digests.ts';
@@ -79,7 +80,7 @@ export async function runPipeline(
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
   const text = substituteSecrets(context, closed, open);
-  for (const value of findSecretValues(JSON.parse(text))) resolution.hide(value);
+  for (const value of findSecretValues(parseEscapedProject(text))) resolution.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
   const unmasked = buildDesired(
@@ -88,7 +89,7 @@ export async function runPipeline(
   );
   // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
   const supplied = Object.entries(injected).flatMap(([name, value]) =>
-    value === '' ? [] : [[name, String(value).replaceAll('$$', '$')]],
+    value === '' ? [] : [[name, unescapeDollars(String(value))]],
   );
   const model = { text, environment: openVariables({ ...Object.fromEntries(supplied), ...declaration.environment }) };
   const translated =

@@ -1,6 +1,6 @@
 // Finds a stack's references to external secret stores, refreshes their values, and reports those that stay unresolved.
+import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
-import { asMap } from '../../core/json.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { withoutUnset } from '../../core/render/interpolation.ts';
 import { encodeToken } from '../../core/render/secrets/token.ts';
@@ -64,7 +64,7 @@ export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, v
   const configured = resolution.deps.settings.secretSchemes ?? [];
   const pattern = new RegExp(`(?<![\\w+.-])(${[...configured, ...COMMON_SCHEMES].join('|')})://`);
   if (!pattern.test(model + JSON.stringify(variables))) return;
-  const { services, configs, secrets } = asMap(JSON.parse(model));
+  const { services, configs, secrets } = parseProject(model);
   const search = (value: unknown, path: readonly string[]): void => {
     const scheme = typeof value === 'string' ? pattern.exec(value)?.[1] : undefined;
     if (scheme !== undefined)

@@ -1,5 +1,6 @@
 // The stages of a resolve that concern Swarm: checking Compose's output, and translating it.
-import type { ComposeJson, ProjectContext } from '../../core/render/project-context.ts';
+import { parseEscapedProject, parseProject } from '../../core/compose/project.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
 import { findSecretValues } from '../../core/render/secrets/secret-values.ts';
 import { findUnsupportedKeys } from '../../core/render/unsupported-keys.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
@@ -9,7 +10,6 @@ import { checkSwarmProject } from '../../core/swarm/translate/check-project.ts';
 import { toSwarmDesired } from '../../core/swarm/translate/desired-state.ts';
 import { translateService } from '../../core/swarm/translate/service.ts';
 import { findSwarmOnlyKeys } from '../../core/swarm/translate/swarm-only-keys.ts';
-import { unescapeModel } from '../../core/swarm/translate/values.ts';
 import { findUnpinnedVolumes } from '../../core/swarm/unpinned-volumes.ts';
 import type { Resolution } from './resolution.ts';
 import { resolveSwarmFiles } from './swarm-files/resolve-files.ts';
@@ -17,7 +17,7 @@ import { resolveSwarmFiles } from './swarm-files/resolve-files.ts';
 /** Reports the keys that do not work on the stack's runtime. An error blocks the deploy. */
 export function checkRuntimeKeys(resolution: Resolution, text: string): void {
   const { stack, sources } = resolution;
-  const project: ComposeJson = JSON.parse(text);
+  const project = parseEscapedProject(text);
   const findings =
     stack.runtime === 'swarm'
       ? checkSwarmProject(project, getProjectName(stack.name), (path) => sources.getWritten(path))
@@ -37,20 +37,19 @@ export async function translateForSwarm(
   { salt, secretValues }: Required<Pick<ProjectContext, 'salt' | 'secretValues'>>,
 ): Promise<{ readonly desired: Desired; readonly swarm: SwarmModel }> {
   const { sources } = resolution;
-  const escaped: ComposeJson = JSON.parse(model.text);
+  const project = parseProject(model.text);
+  // A `$` is doubled in the files too.
+  const escaped = parseEscapedProject(model.text);
   const { files, contents, ...resolved } = await resolveSwarmFiles(resolution, {
-    project: escaped,
+    project,
     environment: model.environment ?? {},
     salt,
     locate: (path) => sources.locate(path, escaped),
   });
-  const project = unescapeModel(escaped);
   const services = new Map(
     desired.services.map(({ name }) => {
-      const inputs = resolved.services.get(name);
       const spec = translateService(project, desired.project, name, {
-        ...inputs,
-        volumes: unescapeModel(inputs?.volumes),
+        ...resolved.services.get(name),
         writtenHosts: sources.getWritten(['services', name, 'extra_hosts']),
       });
       return [name, spec];

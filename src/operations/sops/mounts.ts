@@ -1,13 +1,14 @@
 // The resolve stage that replaces mounted SOPS files with their plaintext. It checks that each can be decrypted, and writes nothing.
+
 import { join } from 'node:path';
+import { type ComposeProject, type ComposeService, parseProject, unescapeDollars } from '../../core/compose/project.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
-import { parseJobMount } from '../../core/hook/mount.ts';
+import { parseJobMount, toComposeMount } from '../../core/hook/mount.ts';
 import { digestContent } from '../../core/render/content-digests.ts';
 import {
   type DecryptedBind,
   type DecryptedMounts,
   jobVolumesKey,
-  unescapeDollars,
   withDecryptedMounts,
 } from '../../core/render/mounts/decrypted-mounts.ts';
 import type { DecryptedFile, DesiredService } from '../../core/state/desired.ts';
@@ -22,21 +23,13 @@ import { digestCiphertext, getDecryptedDir } from './plaintext.ts';
 
 type Section = 'secrets' | 'configs';
 
-interface Service extends Partial<Record<Section, readonly { readonly source: string; readonly target?: string }[]>> {
-  readonly volumes?: readonly { type: string; source?: string; target: string; read_only?: boolean }[];
-}
-
-interface Project extends Partial<Record<Section, Readonly<Record<string, { readonly file?: string }>>>> {
-  readonly services?: Readonly<Record<string, Service>>;
-}
-
 /** The stage runs twice. Only the first model has the declared sources: the second has the folders that a restore created. */
 const plans = new WeakMap<Resolution, DecryptedMounts>();
 
 export async function mountDecryptedFiles(resolution: Resolution, model: string): Promise<string> {
   // Swarm gets the plaintext through its API, so none is written to a host.
   if (resolution.stack.runtime === 'swarm') return model;
-  const mounts = plans.get(resolution) ?? (await new MountPlanner(resolution).plan(JSON.parse(model) as Project));
+  const mounts = plans.get(resolution) ?? (await new MountPlanner(resolution).plan(parseProject(model)));
   plans.set(resolution, mounts);
   return withDecryptedMounts(model, mounts);
 }
@@ -53,10 +46,10 @@ class MountPlanner {
     this.#extensions = renderDeclaration(resolution.stack, resolution.snapshot).extensions;
   }
 
-  async plan(project: Project): Promise<DecryptedMounts> {
+  async plan(project: ComposeProject): Promise<DecryptedMounts> {
     const resolution = this.#resolution;
     await this.#keepDeployedCiphertext(project);
-    for (const [name, service] of Object.entries(project.services ?? {}))
+    for (const [name, service] of Object.entries(project.services))
       this.#mounts.binds.push(...(await this.#planBinds(name, service)));
     for (const job of listContainerJobs({ stack: resolution.stack, snapshot: resolution.snapshot }))
       await this.#planJob(job);
@@ -70,10 +63,10 @@ class MountPlanner {
     return this.#mounts;
   }
 
-  async #keepDeployedCiphertext(project: Project): Promise<void> {
+  async #keepDeployedCiphertext(project: ComposeProject): Promise<void> {
     const { deps, stack } = this.#resolution;
     for (const service of deps.store.applied(stack.name)?.desired.services ?? []) {
-      if (!project.services?.[service.name] || this.#decrypts(service.name) !== undefined) continue;
+      if (!project.services[service.name] || this.#decrypts(service.name) !== undefined) continue;
       const file = await findDeployedCiphertext(this.#resolution, service);
       if (!file) continue;
       this.#keepsCiphertext.add(service.name);
@@ -89,15 +82,17 @@ class MountPlanner {
     return this.#keepsCiphertext.has(service) ? false : this.#extensions[service]?.decrypt;
   }
 
-  async #planBinds(service: string, { volumes = [], secrets = [], configs = [] }: Service): Promise<DecryptedBind[]> {
+  async #planBinds(
+    service: string,
+    { volumes = [], secrets = [], configs = [] }: ComposeService,
+  ): Promise<DecryptedBind[]> {
     if (this.#decrypts(service) === false) return [];
     const binds: DecryptedBind[] = [];
-    const normalize = (target = ''): string => join(unescapeDollars(target), '.');
+    const normalize = (target = ''): string => join(target, '.');
     const targets = [...volumes, ...secrets, ...configs].map(({ target }) => normalize(target));
     for (const volume of volumes) {
       if (volume.type !== 'bind' || !volume.source) continue;
-      const source = unescapeDollars(volume.source);
-      const declaredTarget = unescapeDollars(volume.target);
+      const { source, target: declaredTarget } = volume;
       const deeperTargets = targets.filter((target) => target.length > normalize(volume.target).length);
       const isData = !volume.read_only && !this.#decrypts(service);
       for (const file of await findEncrypted(this.#resolution, source, isData)) {
@@ -121,14 +116,7 @@ class MountPlanner {
     const { deps, stack, desiredFields } = this.#resolution;
     const layout = { ...desiredFields, projectDir: getProjectDir(deps.settings.stateDir, stack) };
     const declared = job.volumes ?? [];
-    const volumes = declared
-      .flatMap((line) => parseJobMount(line) ?? [])
-      .map(({ kind, source, target, readOnly }) => ({
-        type: kind,
-        source: locateBindSource(layout, source),
-        target,
-        read_only: readOnly,
-      }));
+    const volumes = declared.flatMap((line) => toComposeMount(line, (path) => locateBindSource(layout, path)) ?? []);
     const binds = await this.#planBinds(job.service ?? '', { volumes });
     if (binds.length === 0) return;
     const rewritten = [
@@ -139,13 +127,13 @@ class MountPlanner {
     this.#resolution.desiredFields = { ...desiredFields, decryptedJobVolumes };
   }
 
-  async #planSection(project: Project, section: Section): Promise<void> {
+  async #planSection(project: ComposeProject, section: Section): Promise<void> {
     for (const [name, definition] of Object.entries(project[section] ?? {})) {
-      const wantsPlaintext = Object.entries(project.services ?? {})
+      const wantsPlaintext = Object.entries(project.services)
         .filter(([, service]) => service[section]?.some(({ source }) => source === name))
         .map(([service]) => this.#decrypts(service) !== false);
       if (!definition.file || !wantsPlaintext.includes(true)) continue;
-      const source = unescapeDollars(definition.file);
+      const source = definition.file;
       for (const file of await findEncrypted(this.#resolution, source)) {
         if (file.subpath !== '')
           this.#block(file, `is encrypted and is in the folder ${section}.${name}`, 'mount the folder under `volumes`');
@@ -192,8 +180,7 @@ async function findDeployedCiphertext(
 ): Promise<MountedCiphertext | null> {
   const { deps, stack, treeDir } = resolution;
   const decrypted = deps.store.applied(stack.name)?.desired.decrypted ?? [];
-  if (service.mounts.some(({ source }) => decrypted.some(({ path }) => path === source.replaceAll('$$', '$'))))
-    return null;
+  if (service.mounts.some(({ source }) => decrypted.some(({ path }) => path === unescapeDollars(source)))) return null;
   let found: MountedCiphertext | null = null;
   for (const { source, digest } of service.mounts) {
     const current = digestContent({ treeDir, files: stack.files, salt: '' }, source);

@@ -50,12 +50,12 @@ export function openSimJobRunner(world: SimWorld): JobRunner {
         throw new Fault('IMAGE_MISSING', `No such image: ${spec.image}`, { data: { image: spec.image } });
       const project = { [composeLabel.project]: input.desired.project };
       const networks = spec.networks.map((key) => {
-        const name = spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
+        const name = spec.project.networks?.[key]?.name ?? `${input.desired.project}_${key}`;
         const hash = input.desired.networks.find((candidate) => candidate.key === key)?.hash ?? '';
         const labels = { ...project, [composeLabel.network]: key, [composeLabel.configHash]: hash };
         const network =
           engine.findNetwork(name) ??
-          engine.addNetwork({ name, internal: spec.project.networks[key].internal === true, labels });
+          engine.addNetwork({ name, internal: spec.project.networks?.[key]?.internal === true, labels });
         return { name, id: network.id, aliases: [spec.name] };
       });
       for (const { key, source } of spec.mounts) {

@@ -1,6 +1,7 @@
 // Gets a project as JSON from `docker compose config`, including the keys that only its YAML output can express.
+
 import { parse } from 'yaml';
-import type { ComposeJson } from '../../../core/render/project-context.ts';
+import { type ComposeProject, parseProject } from '../../../core/compose/project.ts';
 import {
   getRawEntries,
   mapEntries,
@@ -22,9 +23,9 @@ export async function readConfigJson(runConfig: RunConfig): Promise<RunOutput> {
 
   const yaml = await runConfig('yaml');
   if (yaml.exitCode !== 0) return yaml;
-  const complete: ComposeJson = parse(yaml.stdout);
+  const complete: ComposeProject = parse(yaml.stdout);
   const sshKeys = new Map<string, readonly string[]>(
-    Object.entries<ComposeJson>(complete.services).flatMap(([name, { build }]) =>
+    Object.entries(complete.services).flatMap(([name, { build }]) =>
       hasSshPaths && build?.ssh ? [[name, build.ssh.map((key: string) => key.replace(': ', '='))]] : [],
     ),
   );
@@ -43,7 +44,7 @@ export async function readConfigJson(runConfig: RunConfig): Promise<RunOutput> {
 }
 
 const usesModels = (json: string): boolean =>
-  json.includes('"models"') && Object.values<ComposeJson>(JSON.parse(json).services).some(({ models }) => models);
+  json.includes('"models"') && Object.values(parseProject(json).services).some(({ models }) => models);
 
 function withField(object: RawValue, key: string, value: unknown): RawValue {
   if (value === undefined) return object;

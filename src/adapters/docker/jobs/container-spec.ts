@@ -1,17 +1,23 @@
 // Builds the specification of a job container from the job's settings and its service in the resolved project.
 
-import { isAbsolute, join } from 'node:path';
+import {
+  type ComposeMount,
+  type ComposeProject,
+  type ComposeService,
+  getResourceName,
+  listMounts,
+  listServiceFiles,
+  listVolumesFrom,
+  parseProject,
+  type VolumesFrom,
+} from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
-import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } from '../../../core/hook/mount.ts';
+import { createsHostPath, type MountOptions, toComposeMount } from '../../../core/hook/mount.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
-import { parseRawJson, toJs } from '../../../core/render/raw-json.ts';
 import type { Sandbox } from '../../../core/state/desired.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import { composeLabel } from '../api/objects.ts';
-
-// biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
-export type ComposeJson = any;
 
 export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl' } as const;
 
@@ -33,13 +39,6 @@ export interface JobContainerMount {
   readonly key: string | null;
   readonly createsHostPath: boolean;
   readonly options: MountOptions;
-}
-
-/** An entry of `volumes_from`. */
-export interface VolumesFrom {
-  readonly kind: 'service' | 'container';
-  readonly name: string;
-  readonly readOnly: boolean;
 }
 
 export interface JobContainerFile {
@@ -69,31 +68,32 @@ export interface JobContainerSpec {
   readonly files: readonly JobContainerFile[];
   readonly labels: Readonly<Record<string, string>>;
   /** The resolved service, which supplies further settings such as capabilities and DNS. */
-  readonly service: ComposeJson;
+  readonly service: ComposeService;
   /** The resolved project, which supplies the network and volume definitions. */
-  readonly project: ComposeJson;
+  readonly project: ComposeProject;
   readonly sandbox?: Sandbox | undefined;
 }
 
 /** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
 export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
   const { desired } = input;
-  // `docker compose config` escapes every dollar sign by doubling it.
-  const project: ComposeJson = toJs(parseRawJson(input.model.text.replace(/\$\$/g, () => '$')));
+  const project = { ...parseProject(input.model.text), name: desired.project };
   const fail = (reason: string): never => {
     throw new Fault('COMPOSE_INVALID', `cannot create job container ${input.name}: ${reason}`, {
       data: { stack: desired.stack },
     });
   };
-  const service: ComposeJson = input.service === null ? {} : (project.services?.[input.service] ?? null);
-  if (service === null) fail(`the project has no service ${input.service}`);
+  const service =
+    input.service === null
+      ? {}
+      : (project.services[input.service] ?? fail(`the project has no service ${input.service}`));
+  const declared = desired.services.find(({ name }) => name === input.service);
   const image =
-    input.image ?? service.image ?? desired.services.find((candidate) => candidate.name === input.service)?.image;
-  if (!image) fail('neither the job nor its service has an image');
+    (input.image ?? service.image ?? declared?.image) || fail('neither the job nor its service has an image');
   const networkMode: string | null = input.networks === null ? (service.network_mode ?? null) : null;
   const networks = input.networks ?? (networkMode === null ? Object.keys(service.networks ?? {}) : []);
   for (const key of networks) if (!project.networks?.[key]) fail(`the project has no network ${key}`);
-  const { mounts, files } = collectMountsAndFiles(input, project, service, fail);
+  const { mounts, files } = collectMountsAndFiles(input, project, fail);
   return {
     name: input.name,
     image,
@@ -123,101 +123,57 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
 }
 
 /** Drops variables without a value, which Compose could not resolve either. */
-function dropUnsetVariables(environment: ComposeJson): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries<ComposeJson>(environment ?? {}).flatMap(([name, value]) =>
-      value === null || value === undefined ? [] : [[name, String(value)]],
-    ),
-  );
-}
-
-function listVolumesFrom(service: { readonly volumes_from?: readonly string[] }): readonly VolumesFrom[] {
-  return (service.volumes_from ?? []).map((entry) => {
-    const [name = '', mode] = entry.replace(/^container:/, '').split(':');
-    return { kind: entry.startsWith('container:') ? 'container' : 'service', name, readOnly: mode === 'ro' };
-  });
-}
+const dropUnsetVariables = (environment: ComposeService['environment'] = {}): Record<string, string> =>
+  Object.fromEntries(Object.entries(environment).flatMap(([name, value]) => (value === null ? [] : [[name, value]])));
 
 /** Includes what `volumes_from` services declare: before a deploy, their containers are missing or out of date. */
-function listVolumes(project: ComposeJson, service: ComposeJson): ComposeJson[] {
-  const inherited = listVolumesFrom(service)
+function listVolumes(project: ComposeProject, service: string): readonly ComposeMount[] {
+  const inherited = listVolumesFrom(project.services[service] ?? {})
     .filter(({ kind }) => kind === 'service')
     .flatMap(({ name, readOnly }) =>
-      listVolumes(project, project.services[name] ?? {})
+      listVolumes(project, name)
         .filter((volume) => volume.source)
         .map((volume) => (readOnly ? { ...volume, read_only: true } : volume)),
     );
-  return [...new Map([...inherited, ...(service.volumes ?? [])].map((volume) => [volume.target, volume])).values()];
+  return [...new Map([...inherited, ...listMounts(project, service)].map((mount) => [mount.target, mount])).values()];
+}
+
+type Fail = (reason: string) => never;
+
+function toJobMount(project: ComposeProject, options: ComposeMount, fail: Fail): JobContainerMount {
+  const { type: kind, source = '', target, read_only: readOnly = false } = options;
+  if (kind !== 'bind' && kind !== 'volume' && kind !== 'tmpfs' && kind !== 'image')
+    fail(`jobs do not support mounts of type ${kind}`);
+  const key = kind === 'volume' && source !== '' ? source : null;
+  if (key !== null && !project.volumes?.[key]) fail(`the project has no volume ${key}`);
+  const name = key !== null ? getResourceName(project, 'volumes', key) : kind === 'tmpfs' ? '' : source;
+  return {
+    kind,
+    source: name,
+    target,
+    readOnly,
+    key,
+    options,
+    createsHostPath: kind === 'bind' && createsHostPath(options),
+  };
 }
 
 function collectMountsAndFiles(
   input: JobInput,
-  project: ComposeJson,
-  service: ComposeJson,
-  fail: (reason: string) => never,
-): { readonly mounts: readonly JobContainerMount[]; readonly files: readonly JobContainerFile[] } {
-  const declared: ComposeJson[] =
-    input.volumes === null
-      ? listVolumes(project, service)
-      : input.volumes.map((text) => parseShortVolume(text, input, fail));
-  const mounts: JobContainerMount[] = declared.map((volume) => {
-    const common = { target: String(volume.target), readOnly: volume.read_only === true, options: volume };
-    switch (volume.type) {
-      case 'bind':
-        return {
-          ...common,
-          kind: 'bind',
-          source: String(volume.source),
-          key: null,
-          createsHostPath: createsHostPath(volume),
-        };
-      case 'volume': {
-        if (!volume.source) return { ...common, kind: 'volume', source: '', key: null, createsHostPath: false };
-        const definition = project.volumes?.[volume.source] ?? fail(`the project has no volume ${volume.source}`);
-        const name = definition.name ?? `${input.desired.project}_${volume.source}`;
-        return { ...common, kind: 'volume', source: name, key: volume.source, createsHostPath: false };
-      }
-      case 'tmpfs':
-        return { ...common, kind: 'tmpfs', source: '', key: null, createsHostPath: false };
-      case 'image':
-        return { ...common, kind: 'image', source: String(volume.source), key: null, createsHostPath: false };
-      default:
-        return fail(`jobs do not support mounts of type ${volume.type}`);
-    }
-  });
+  project: ComposeProject,
+  fail: Fail,
+): Pick<JobContainerSpec, 'mounts' | 'files'> {
+  const locate = (source: string): string => locateBindSource(input.desired, source);
+  const own = input.volumes?.map((text) => toComposeMount(text, locate) ?? fail(`invalid mount: ${text}`));
+  const mounts = own ?? [...listVolumes(project, input.service ?? '')];
   const files: JobContainerFile[] = [];
-  if (input.volumes === null)
-    for (const kind of ['configs', 'secrets'] as const)
-      for (const reference of (service[kind] ?? []) as ComposeJson[]) {
-        const definition = project[kind]?.[reference.source] ?? {};
-        const path =
-          reference.target ?? (kind === 'secrets' ? `/run/secrets/${reference.source}` : `/${reference.source}`);
-        const target = isAbsolute(path) ? path : join('/run/secrets', path);
-        if (definition.file)
-          mounts.push({
-            kind: 'bind',
-            source: definition.file,
-            target,
-            readOnly: true,
-            options: {},
-            key: null,
-            createsHostPath: false,
-          });
-        else {
-          const content = definition.content ?? input.model.environment?.[definition.environment ?? ''];
-          if (content === undefined)
-            fail(`${kind.slice(0, -1)} ${reference.source} has no file, content or environment value`);
-          // Compose prints the mode as octal digits.
-          const mode = Number.parseInt(reference.mode ?? '444', 8);
-          files.push({ path: target, mode, uid: Number(reference.uid ?? 0), gid: Number(reference.gid ?? 0), content });
-        }
-      }
-  return { mounts, files };
-}
-
-function parseShortVolume(text: string, input: JobInput, fail: (reason: string) => never): ComposeJson {
-  const { kind, source, target, readOnly } = parseJobMount(text) ?? fail(`invalid mount: ${text}`);
-  if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly, ...parseMountOptions(text) };
-  const path = locateBindSource(input.desired, source);
-  return { type: 'bind', source: path, target, read_only: readOnly, ...parseMountOptions(text) };
+  const uses = own ? [] : listServiceFiles(project, input.service ?? '');
+  for (const { kind, source, path, definition, mode = '444', uid = 0, gid = 0 } of uses) {
+    const content = definition.content ?? input.model.environment?.[definition.environment ?? ''];
+    if (definition.file) mounts.push({ type: 'bind', source: definition.file, target: path, read_only: true });
+    else if (content === undefined) fail(`${kind} ${source} has no file, content or environment value`);
+    // Compose prints the mode as octal digits.
+    else files.push({ path, mode: Number.parseInt(mode, 8), uid: Number(uid), gid: Number(gid), content });
+  }
+  return { mounts: mounts.map((mount) => toJobMount(project, mount, fail)), files };
 }

@@ -2,9 +2,9 @@
 import { posix } from 'node:path';
 import { encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../../core/archive/tar-writer.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { ComposeJson, JobContainerFile, JobContainerSpec } from './container-spec.ts';
+import type { JobContainerFile, JobContainerSpec } from './container-spec.ts';
 
-export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): ComposeJson {
+export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): object {
   const { service, sandbox } = spec;
   return {
     Image: spec.image,
@@ -31,14 +31,14 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
       ...(sandbox?.rehearsal ? { Memory: sandbox.rehearsal.memoryBytes } : {}),
       SecurityOpt: service.security_opt ?? null,
       GroupAdd: (service.group_add ?? []).map(String),
-      ExtraHosts: (service.extra_hosts ?? []).map((entry: string) => entry.replace('=', ':')),
+      ExtraHosts: (service.extra_hosts ?? []).map((entry) => entry.replace('=', ':')),
       Dns: service.dns ?? [],
       DnsSearch: service.dns_search ?? [],
       DnsOptions: service.dns_opt ?? [],
       ...(service.userns_mode ? { UsernsMode: service.userns_mode } : {}),
       ...(service.shm_size ? { ShmSize: Number(service.shm_size) } : {}),
       Tmpfs: Object.fromEntries(
-        [service.tmpfs ?? []].flat().map((entry: string) => {
+        [service.tmpfs ?? []].flat().map((entry) => {
           const [target = '', ...rest] = entry.split(':');
           return [target, rest.join(':')];
         }),

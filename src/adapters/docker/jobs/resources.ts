@@ -4,10 +4,10 @@ import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
 import { type ApiContainer, composeLabel } from '../api/objects.ts';
 import { chownVolumeRoot } from '../volume-owner.ts';
-import type { ComposeJson, JobContainerMount, JobContainerSpec } from './container-spec.ts';
+import type { JobContainerMount, JobContainerSpec } from './container-spec.ts';
 
 export function getNetworkName(input: JobInput, spec: JobContainerSpec, key: string): string {
-  return spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
+  return spec.project.networks?.[key]?.name ?? `${input.desired.project}_${key}`;
 }
 
 export async function resolveNetworkMode(
@@ -46,7 +46,7 @@ export async function ensureNetwork(
     signal,
   });
   if (existing.some((network) => network.Name === name)) return;
-  const definition = spec.project.networks[key];
+  const definition = spec.project.networks?.[key] ?? {};
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
   const { desired } = input;
   const hash = desired.networks.find((network) => network.key === key)?.hash ?? '';
@@ -63,7 +63,7 @@ export async function ensureNetwork(
       EnableIPv6: definition.enable_ipv6 === true,
       IPAM: {
         ...(ipam.driver ? { Driver: ipam.driver } : {}),
-        Config: (ipam.config ?? []).map((pool: ComposeJson) => ({
+        Config: (ipam.config ?? []).map((pool) => ({
           ...(pool.subnet ? { Subnet: pool.subnet } : {}),
           ...(pool.ip_range ? { IPRange: pool.ip_range } : {}),
           ...(pool.gateway ? { Gateway: pool.gateway } : {}),
@@ -86,7 +86,7 @@ export async function ensureVolume(
   const key = mount.key ?? '';
   const volumePath = `/volumes/${encodeURIComponent(mount.source)}`;
   if ((await client.send({ method: 'GET', path: volumePath, accept: [404], signal })).status !== 404) return;
-  const definition = spec.project.volumes[key];
+  const definition = spec.project.volumes?.[key] ?? {};
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external volume ${mount.source} does not exist`);
   const { desired } = input;
   const hash = desired.volumes.find((volume) => volume.key === key)?.hash ?? '';

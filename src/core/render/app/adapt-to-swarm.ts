@@ -1,63 +1,61 @@
 // Gives a rendered app the Swarm settings with which it behaves as it does on Compose. What the template sets is kept.
 
+import { asList, asMap, type UnknownMap } from '../../json.ts';
 import type { VolumeOwner } from '../../state/desired.ts';
-import type { ComposeJson } from '../project-context.ts';
 
 /** Does not validate: whatever has an unexpected type is left for Compose to report. */
-export function adaptToSwarm(project: ComposeJson, owners: readonly VolumeOwner[]): ComposeJson {
-  const services = Object.entries<ComposeJson>(project.services).map(([name, service]) => [
+export function adaptToSwarm(project: UnknownMap, owners: readonly VolumeOwner[]): UnknownMap {
+  const services = Object.entries(asMap(project.services)).map(([name, service]) => [
     name,
-    withDeploy(withTmpfsMounts(withoutCopies(service, owners)), project),
+    withDeploy(withTmpfsMounts(withoutCopies(asMap(service), owners)), project),
   ]);
-  const network = project.networks?.default;
+  const network = asMap(asMap(project.networks).default);
   // Consumers join the default network, and those on Compose can do so only if it is attachable.
-  const networks = network?.external
+  const networks = network.external
     ? project.networks
-    : { ...project.networks, default: { attachable: true, ...network } };
+    : { ...asMap(project.networks), default: { attachable: true, ...network } };
   return { ...project, services: Object.fromEntries(services), networks };
 }
 
-const toList = (value: ComposeJson): readonly ComposeJson[] => [value ?? []].flat();
-
-const getSource = (mount: ComposeJson): unknown => (typeof mount === 'string' ? mount.split(':')[0] : mount?.source);
+const getSource = (mount: unknown): unknown => (typeof mount === 'string' ? mount.split(':')[0] : asMap(mount).source);
 
 /** A task would copy the image's owner onto a volume that is still empty. */
-function withoutCopies(service: ComposeJson, owners: readonly VolumeOwner[]): ComposeJson {
+function withoutCopies(service: UnknownMap, owners: readonly VolumeOwner[]): UnknownMap {
   if (!Array.isArray(service.volumes)) return service;
-  const volumes = service.volumes.map((mount: ComposeJson) => {
+  const volumes = service.volumes.map((mount: unknown) => {
     if (!owners.some(({ volume }) => volume === getSource(mount))) return mount;
-    if (typeof mount !== 'string') return { ...mount, volume: { ...mount.volume, nocopy: true } };
+    if (typeof mount !== 'string') return { ...asMap(mount), volume: { ...asMap(asMap(mount).volume), nocopy: true } };
     return `${mount}${mount.split(':').length > 2 ? ',' : ':'}nocopy`;
   });
   return { ...service, volumes };
 }
 
-function withDeploy(service: ComposeJson, project: ComposeJson): ComposeJson {
-  const hasLocalData = toList(service.volumes).some((mount) => isLocalVolume(mount, project));
-  const isGlobal = String(service.deploy?.mode).startsWith('global');
+function withDeploy(service: UnknownMap, project: UnknownMap): UnknownMap {
+  const hasLocalData = asList(service.volumes).some((mount) => isLocalVolume(mount, project));
+  const isGlobal = String(asMap(service.deploy).mode).startsWith('global');
   const deploy = {
     // Names then resolve to the containers. Published ports need the virtual IP.
-    ...(toList(service.ports).length === 0 ? { endpoint_mode: 'dnsrr' } : {}),
+    ...(asList(service.ports).length === 0 ? { endpoint_mode: 'dnsrr' } : {}),
     // On any other node, the service would start with an empty volume.
     ...(hasLocalData && !isGlobal ? { placement: { constraints: ['node.role == manager'] } } : {}),
-    ...service.deploy,
+    ...asMap(service.deploy),
   };
   return { ...service, deploy };
 }
 
-function isLocalVolume(mount: ComposeJson, { volumes }: ComposeJson): boolean {
+function isLocalVolume(mount: unknown, { volumes }: UnknownMap): boolean {
   const source = getSource(mount);
-  if (typeof source !== 'string' || !Object.hasOwn(volumes ?? {}, source)) return false;
-  const { driver = 'local', driver_opts: options } = volumes[source] ?? {};
-  return driver === 'local' && !['nfs', 'nfs4', 'cifs'].includes(options?.type);
+  if (typeof source !== 'string' || !Object.hasOwn(asMap(volumes), source)) return false;
+  const { driver = 'local', driver_opts: options } = asMap(asMap(volumes)[source]);
+  return driver === 'local' && !['nfs', 'nfs4', 'cifs'].includes(String(asMap(options).type));
 }
 
 /** Swarm ignores `tmpfs`. Its mounts have no owner, so one that names an owner keeps the default mode, 1777. */
-function withTmpfsMounts(service: ComposeJson): ComposeJson {
+function withTmpfsMounts(service: UnknownMap): UnknownMap {
   const { tmpfs, ...rest } = service;
-  const entries = toList(tmpfs);
-  if (entries.length === 0 || entries.some((entry) => typeof entry !== 'string')) return service;
-  const mounts = entries.map((entry: string) => {
+  const entries = asList(tmpfs);
+  if (entries.length === 0 || !entries.every((entry) => typeof entry === 'string')) return service;
+  const mounts = entries.map((entry) => {
     const [target, text = ''] = entry.split(':');
     const flags = text.split(',');
     const { size, mode, uid, gid } = Object.fromEntries(flags.map((flag) => flag.split('=')));
@@ -67,5 +65,5 @@ function withTmpfsMounts(service: ComposeJson): ComposeJson {
     };
     return { type: 'tmpfs', target, tmpfs: options, ...(flags.includes('ro') ? { read_only: true } : {}) };
   });
-  return { ...rest, volumes: [...toList(service.volumes), ...mounts] };
+  return { ...rest, volumes: [...asList(service.volumes), ...mounts] };
 }

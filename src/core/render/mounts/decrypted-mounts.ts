@@ -1,5 +1,6 @@
 // Points the mounts of a Compose model at decrypted files. It keeps Compose's spelling and key order, because the text is hashed.
 
+import { unescapeDollars } from '../../compose/project.ts';
 import type { ContainerJob } from '../../hook/job.ts';
 import {
   getRawEntries,
@@ -31,9 +32,6 @@ export interface DecryptedMounts {
 
 /** Job names are not unique across phases, so jobs are identified by what decides their mounts. */
 export const jobVolumesKey = ({ service, volumes }: ContainerJob): string => JSON.stringify([service, volumes]);
-
-/** Compose doubles `$` in its output. */
-export const unescapeDollars = (text: string): string => text.replaceAll('$$', '$');
 
 const string = (text: string): RawValue => ({ kind: 'scalar', raw: `"${escapeGoJson(text).replaceAll('$', '$$$$')}"` });
 const entry = (key: string, value: RawValue): RawEntry => ({ key, rawKey: JSON.stringify(key), value });

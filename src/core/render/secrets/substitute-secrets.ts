@@ -1,7 +1,8 @@
 // Puts secret values into a resolved project and updates the labels that depend on them.
+import { listServiceFiles, parseEscapedProject } from '../../compose/project.ts';
 import { LABELS } from '../../state/labels.ts';
 import { digestParts, getInjectedContent } from '../content-digests.ts';
-import type { ComposeJson, ProjectContext } from '../project-context.ts';
+import type { ProjectContext } from '../project-context.ts';
 import { mapEntries, mapField, parseRawJson, rawString, stringifyRawJson } from '../raw-json.ts';
 import { escapeGoJson, findTokens, replaceTokens } from './token.ts';
 
@@ -31,12 +32,10 @@ function rehashLabels(
   tokenized: string,
   resolveSecret: (ref: string) => string,
 ): ReadonlyMap<string, Readonly<Record<string, string>>> {
-  const model: ComposeJson = JSON.parse(tokenized);
+  const model = parseEscapedProject(tokenized);
   const byService = new Map<string, Readonly<Record<string, string>>>();
-  for (const [name, service] of Object.entries<ComposeJson>(model.services ?? {})) {
-    const injected = (['configs', 'secrets'] as const).flatMap((kind) =>
-      (service[kind] ?? []).map((use: ComposeJson) => getInjectedContent(context, model[kind]?.[use.source] ?? {})),
-    );
+  for (const [name, service] of Object.entries(model.services)) {
+    const injected = listServiceFiles(model, name).map(({ definition }) => getInjectedContent(context, definition));
     const values = injected.filter(([, variable]) => variable !== null);
     const updated: Record<string, string> = {};
     const rehash = (label: string, content: string): void => {

@@ -1,5 +1,6 @@
 // Finds what Swarm would reject or ignore in Compose's output, without asking a cluster.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeProject } from '../../compose/project.ts';
+import { asMap, getAt } from '../../json.ts';
 import { findTokens } from '../../render/secrets/token.ts';
 import type { Path } from '../../spec/yaml.ts';
 import { checkService, MAX_NAME_LENGTH } from './check-service.ts';
@@ -11,7 +12,7 @@ import { isEmpty } from './values.ts';
 /** Networks of these drivers exist on one engine only, unless they are prepared on each node. */
 const LOCAL_DRIVERS: readonly unknown[] = ['bridge', 'host', 'null', 'macvlan', 'ipvlan'];
 
-export function checkSwarmProject(project: ComposeJson, namespace: string, getWritten: GetWritten): KeyFinding[] {
+export function checkSwarmProject(project: ComposeProject, namespace: string, getWritten: GetWritten): KeyFinding[] {
   return [
     ...checkKeys(project, PROJECT_KEYS, []).filter(({ path }) => !isImplied(path, project, getWritten)),
     ...checkSecretReferences(project),
@@ -21,7 +22,7 @@ export function checkSwarmProject(project: ComposeJson, namespace: string, getWr
   ];
 }
 
-function checkKeys(value: ComposeJson, rule: KeyRule | undefined, path: Path): KeyFinding[] {
+function checkKeys(value: unknown, rule: KeyRule | undefined, path: Path): KeyFinding[] {
   // Of the keys that Swarm lacks, only `enable_ipv4` changes something when it is false.
   if (rule === true || (isEmpty(value) && path.at(-1) !== 'enable_ipv4')) return [];
   if (rule instanceof IgnoredKey) {
@@ -34,7 +35,7 @@ function checkKeys(value: ComposeJson, rule: KeyRule | undefined, path: Path): K
     return [{ severity: 'error', code: 'SWARM_KEY_UNSUPPORTED', summary, help, path }];
   }
   if (Array.isArray(value)) return value.flatMap((item, index) => checkKeys(item, rule, [...path, index]));
-  return Object.entries(value).flatMap(([key, child]) => {
+  return Object.entries(asMap(value)).flatMap(([key, child]) => {
     if (rule['*']) return checkKeys(child, rule['*'], [...path, key]);
     if (key.startsWith('x-')) return [];
     return checkKeys(child, Object.hasOwn(rule, key) ? rule[key] : undefined, [...path, key]);
@@ -42,19 +43,19 @@ function checkKeys(value: ComposeJson, rule: KeyRule | undefined, path: Path): K
 }
 
 /** Compose derives `depends_on` from keys such as `links`, and Swarm's own address for a port is 0.0.0.0. */
-function isImplied(path: Path, project: ComposeJson, getWritten: GetWritten): boolean {
+function isImplied(path: Path, project: ComposeProject, getWritten: GetWritten): boolean {
   if (path.at(-1) === 'depends_on') return getWritten(path) === undefined;
-  return path.reduce((parent, key) => parent[key], project) === '0.0.0.0' && path.at(-1) === 'host_ip';
+  return getAt(project, path) === '0.0.0.0' && path.at(-1) === 'host_ip';
 }
 
 /** Windlass stores these sections as they are, because it compares and evaluates them without opening secrets. */
-function checkSecretReferences(project: ComposeJson): KeyFinding[] {
+function checkSecretReferences(project: ComposeProject): KeyFinding[] {
   const paths = [
     ...Object.keys(project.networks ?? {}).map((key) => ['networks', key]),
     ...Object.keys(project.services).map((key) => ['services', key, 'deploy', 'placement']),
   ];
   return paths
-    .filter((path) => findTokens(JSON.stringify(path.reduce((parent, key) => parent?.[key], project) ?? '')).length > 0)
+    .filter((path) => findTokens(JSON.stringify(getAt(project, path) ?? '')).length > 0)
     .map((path) => ({
       severity: 'error',
       code: 'SWARM_KEY_UNSUPPORTED',
@@ -70,7 +71,7 @@ function checkDrain(key: string, getWritten: GetWritten): KeyFinding[] {
   return checkKeys(getWritten(path), rule, path);
 }
 
-function checkNetwork(project: ComposeJson, namespace: string, key: string): KeyFinding[] {
+function checkNetwork(project: ComposeProject, namespace: string, key: string): KeyFinding[] {
   const network = project.networks?.[key];
   if (network?.external) return [];
   const refuse = (field: string, problem: string, help: string): KeyFinding[] => [
@@ -87,7 +88,7 @@ function checkNetwork(project: ComposeJson, namespace: string, key: string): Key
   if (!LOCAL_DRIVERS.includes(network?.driver)) return [];
   return refuse(
     'driver',
-    `has the driver ${network.driver}, which a Swarm stack cannot create`,
+    `has the driver ${network?.driver}, which a Swarm stack cannot create`,
     'use `driver: overlay`, or create the network with `--scope swarm` and declare it `external`',
   );
 }

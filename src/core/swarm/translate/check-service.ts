@@ -1,5 +1,6 @@
 // The values and combinations in a service that Swarm rejects, or treats differently from Compose.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeProject, ComposeService } from '../../compose/project.ts';
+import { getAt } from '../../json.ts';
 import type { Path } from '../../spec/yaml.ts';
 import { getReplicas, isJobMode } from './deploy.ts';
 import type { GetWritten, KeyFinding } from './key-finding.ts';
@@ -25,7 +26,7 @@ interface Report {
 }
 
 export function checkService(
-  project: ComposeJson,
+  project: ComposeProject,
   namespace: string,
   key: string,
   getWritten: GetWritten,
@@ -34,7 +35,7 @@ export function checkService(
   const add = (severity: KeyFinding['severity'], code: string) => (path: Path, problem: string, help: string) =>
     findings.push({ severity, code, summary: `service ${key} ${problem}`, help, path: ['services', key, ...path] });
   const report: Report = { invalid: add('error', 'SWARM_SPEC_INVALID'), ignored: add('warning', 'SWARM_KEY_IGNORED') };
-  const service = project.services[key];
+  const service = project.services[key] ?? {};
   const name = `${namespace}_${key}`;
   if (!SERVICE_NAME.test(name) || name.length > MAX_NAME_LENGTH)
     report.invalid(
@@ -60,25 +61,29 @@ export function checkService(
 }
 
 /** Compose's own check of these is switched off, because it also rejects keys that Swarm ignores. */
-function checkReferences(project: ComposeJson, service: ComposeJson, report: Report): void {
-  const check = (section: string, name: string, item: string | number): void => {
+function checkReferences(project: ComposeProject, service: ComposeService, report: Report): void {
+  const check = (
+    section: 'networks' | 'volumes' | 'configs' | 'secrets',
+    name: string,
+    item: string | number,
+  ): void => {
     if (Object.hasOwn(project[section] ?? {}, name)) return;
     const problem = `uses the undefined ${section.slice(0, -1)} ${name}`;
     report.invalid([section, item], problem, `declare it in the top-level \`${section}\``);
   };
   for (const name of Object.keys(getAttachments(service))) if (name !== 'default') check('networks', name, name);
-  for (const section of ['configs', 'secrets'])
+  for (const section of ['configs', 'secrets'] as const)
     for (const [index, { source }] of (service[section] ?? []).entries()) check(section, source, index);
   for (const [index, { type, source }] of (service.volumes ?? []).entries())
     if (source && (type === 'volume' || (type === 'cluster' && !source.startsWith('group:'))))
       check('volumes', source, index);
 }
 
-function checkDeploy(service: ComposeJson, report: Report): void {
+function checkDeploy(service: ComposeService, report: Report): void {
   const { deploy = {} } = service;
   for (const [name, choices] of Object.entries(CHOICES)) {
     const path = name.split('.');
-    const value = path.reduce((parent, key) => parent?.[key], deploy);
+    const value = String(getAt(deploy, path) ?? '');
     if (value && !choices.includes(name === 'endpoint_mode' ? value.toLowerCase() : value))
       report.invalid(['deploy', ...path], `has an unknown \`deploy.${name}\``, `use one of ${choices.join(', ')}`);
   }
@@ -107,7 +112,7 @@ function checkDeploy(service: ComposeJson, report: Report): void {
     report.ignored(['healthcheck', 'test'], 'has a test that Docker ignores', 'begin the list with CMD or CMD-SHELL');
 }
 
-function checkResources(service: ComposeJson, report: Report): void {
+function checkResources(service: ComposeService, report: Report): void {
   const spellings = [
     ['mem_limit', 'limits', 'memory'],
     ['mem_reservation', 'reservations', 'memory'],
@@ -125,7 +130,7 @@ function checkResources(service: ComposeJson, report: Report): void {
   }
 }
 
-function checkRestart({ restart, deploy }: ComposeJson, report: Report): void {
+function checkRestart({ restart, deploy }: ComposeService, report: Report): void {
   if (!restart) return;
   if (deploy?.restart_policy)
     report.ignored(['restart'], 'has `deploy.restart_policy`, so Swarm ignores `restart`', 'remove `restart`');
@@ -139,7 +144,7 @@ function checkRestart({ restart, deploy }: ComposeJson, report: Report): void {
     report.invalid(['restart'], 'has an unknown `restart` policy', 'use `deploy.restart_policy`');
 }
 
-function checkPorts(service: ComposeJson, report: Report): void {
+function checkPorts(service: ComposeService, report: Report): void {
   for (const [index, port] of (service.ports ?? []).entries()) {
     const path = ['ports', index];
     const { mode = 'ingress', protocol = 'tcp' } = port;

@@ -1,5 +1,5 @@
 // Translates the keys of a service that describe its containers.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeHealthcheck, ComposeService } from '../../compose/project.ts';
 import { LABELS } from '../../state/labels.ts';
 import type { ContainerSpec } from '../objects.ts';
 import { compareText, omitEmpty, toNanoseconds, toNonZero, withNamespace } from './values.ts';
@@ -8,7 +8,7 @@ import { compareText, omitEmpty, toNanoseconds, toNonZero, withNamespace } from 
 const COMPOSE_ONLY_LABELS: readonly string[] = [LABELS.content, LABELS.build, LABELS.definition];
 
 /** Without mounts, configs and secrets. `writtenHosts` is `extra_hosts` as the Compose file has it. */
-export function translateContainer(namespace: string, service: ComposeJson, writtenHosts: unknown): ContainerSpec {
+export function translateContainer(namespace: string, service: ComposeService, writtenHosts: unknown): ContainerSpec {
   const labels = Object.entries<string>(service.labels ?? {}).filter(([name]) => !COMPOSE_ONLY_LABELS.includes(name));
   const { file, registry } = service.credential_spec ?? {};
   const added = normalizeCapabilities(service.cap_add);
@@ -39,7 +39,7 @@ export function translateContainer(namespace: string, service: ComposeJson, writ
       Sysctls: service.sysctls,
       CapabilityAdd: added,
       CapabilityDrop: normalizeCapabilities(service.cap_drop).filter((name) => !added.includes(name)),
-      Ulimits: translateUlimits(service.ulimits ?? {}),
+      Ulimits: translateUlimits(service.ulimits),
       OomScoreAdj: toNonZero(service.oom_score_adj),
     }),
     ...(service.healthcheck ? { Healthcheck: translateHealthcheck(service.healthcheck) } : {}),
@@ -71,7 +71,7 @@ function translateHosts(entries: readonly string[], written: unknown): readonly 
     .map((entry) => `${entry.slice(entry.indexOf('=') + 1)} ${getName(entry)}`);
 }
 
-function translateHealthcheck(check: ComposeJson): object {
+function translateHealthcheck(check: ComposeHealthcheck): object {
   if (check.disable) return { Test: ['NONE'] };
   return omitEmpty({
     Test: check.test,
@@ -83,7 +83,7 @@ function translateHealthcheck(check: ComposeJson): object {
   });
 }
 
-const translateUlimits = (ulimits: Readonly<Record<string, ComposeJson>>): readonly object[] =>
+const translateUlimits = (ulimits: ComposeService['ulimits'] = {}): readonly object[] =>
   Object.entries(ulimits)
     .sort(([a], [b]) => compareText(a, b))
     .map(([Name, limit]) =>

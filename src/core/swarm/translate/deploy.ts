@@ -1,13 +1,13 @@
 // Translates the `deploy` section of a service, and the older keys that mean the same.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeDeploy, ComposeService } from '../../compose/project.ts';
 import type { ServiceSpec, TaskSpec } from '../objects.ts';
 import { omitEmpty, toNanoseconds, toNonZero } from './values.ts';
 
 export const isJobMode = (mode: unknown): boolean => mode === 'replicated-job' || mode === 'global-job';
 
-export const getReplicas = (service: ComposeJson): number | undefined => service.scale ?? service.deploy?.replicas;
+export const getReplicas = (service: ComposeService): number | undefined => service.scale ?? service.deploy?.replicas;
 
-export function translateMode(service: ComposeJson): NonNullable<ServiceSpec['Mode']> {
+export function translateMode(service: ComposeService): NonNullable<ServiceSpec['Mode']> {
   const replicas = getReplicas(service);
   switch (service.deploy?.mode) {
     case 'global':
@@ -21,7 +21,7 @@ export function translateMode(service: ComposeJson): NonNullable<ServiceSpec['Mo
   }
 }
 
-export function translateUpdateConfig(config: ComposeJson): object | undefined {
+export function translateUpdateConfig(config: ComposeDeploy['update_config']): object | undefined {
   if (!config) return undefined;
   return omitEmpty({
     Parallelism: config.parallelism ?? 1,
@@ -34,7 +34,7 @@ export function translateUpdateConfig(config: ComposeJson): object | undefined {
 }
 
 /** Without a policy, Swarm always restarts. That includes `restart: "no"`, as with `docker stack deploy`. */
-export function translateRestartPolicy(service: ComposeJson): TaskSpec['RestartPolicy'] {
+export function translateRestartPolicy(service: ComposeService): TaskSpec['RestartPolicy'] {
   const policy = service.deploy?.restart_policy;
   if (policy)
     return omitEmpty({
@@ -50,7 +50,7 @@ export function translateRestartPolicy(service: ComposeJson): TaskSpec['RestartP
 
 const toNanoCpus = (cpus: unknown): number | undefined => toNonZero(Math.round(Number(cpus ?? 0) * 1e9));
 
-export function translateResources(service: ComposeJson): object {
+export function translateResources(service: ComposeService): object {
   const { limits, reservations } = service.deploy?.resources ?? {};
   const Limits = omitEmpty({
     NanoCPUs: toNanoCpus(limits?.cpus ?? service.cpus),
@@ -60,7 +60,7 @@ export function translateResources(service: ComposeJson): object {
   const Reservations = omitEmpty({
     NanoCPUs: toNanoCpus(reservations?.cpus),
     MemoryBytes: toNonZero(reservations?.memory ?? service.mem_reservation),
-    GenericResources: reservations?.generic_resources?.map(({ discrete_resource_spec: spec }: ComposeJson) => ({
+    GenericResources: reservations?.generic_resources?.map(({ discrete_resource_spec: spec }) => ({
       DiscreteResourceSpec: omitEmpty({ Kind: spec?.kind, Value: spec?.value }),
     })),
   });
@@ -68,9 +68,9 @@ export function translateResources(service: ComposeJson): object {
   return { ...(limits && { Limits }), ...(reservations && { Reservations }), ...omitEmpty({ Limits, Reservations }) };
 }
 
-export const translatePlacement = (placement: ComposeJson): NonNullable<TaskSpec['Placement']> =>
+export const translatePlacement = (placement: ComposeDeploy['placement']): NonNullable<TaskSpec['Placement']> =>
   omitEmpty({
     Constraints: placement?.constraints,
-    Preferences: placement?.preferences?.map(({ spread }: ComposeJson) => ({ Spread: { SpreadDescriptor: spread } })),
+    Preferences: placement?.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
     MaxReplicas: toNonZero(placement?.max_replicas_per_node),
   });

@@ -1,6 +1,6 @@
 // Turns the desired state that was built for Compose into that of a Swarm stack.
+import type { ComposeProject, ComposeService } from '../../compose/project.ts';
 import { digestParts } from '../../render/content-digests.ts';
-import type { ComposeJson } from '../../render/project-context.ts';
 import type { Desired, DesiredService } from '../../state/desired.ts';
 import type { DesiredSwarmFile, SwarmModel } from '../desired.ts';
 import { type Masking, maskSpec } from '../mask-spec.ts';
@@ -8,8 +8,7 @@ import type { ServiceSpec } from '../objects.ts';
 import { getNetworkName, listUsedNetworks, translateNetworks, translatePorts } from './networks.ts';
 
 export interface TranslatedStack {
-  /** Compose's output after `unescapeModel`. */
-  readonly project: ComposeJson;
+  readonly project: ComposeProject;
   readonly services: SwarmModel['services'];
   readonly files: readonly DesiredSwarmFile[];
 }
@@ -22,7 +21,7 @@ export function toSwarmDesired(desired: Desired, translated: TranslatedStack, ma
     ...desired,
     services: desired.services.map((service) => {
       const spec = services.get(service.name);
-      return spec ? describeService(service, project.services[service.name], spec, masking.salt) : service;
+      return spec ? describeService(service, project.services[service.name] ?? {}, spec, masking.salt) : service;
     }),
     networks: listUsedNetworks(project).map(
       (key) =>
@@ -44,7 +43,7 @@ export function toSwarmDesired(desired: Desired, translated: TranslatedStack, ma
 
 function describeService(
   { otherHashes: _hashes, strangers: _strangers, ...service }: DesiredService,
-  definition: ComposeJson,
+  definition: ComposeService,
   spec: ServiceSpec,
   salt: string,
 ): DesiredService {

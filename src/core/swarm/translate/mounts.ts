@@ -1,17 +1,16 @@
 // Translates a service's mounts. Swarm has no volume objects: each mount carries the definition of its volume.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeMount, ComposeProject, ComposeResource } from '../../compose/project.ts';
 import type { Mount } from '../objects.ts';
 import { omitEmpty, toNonZero, withNamespace } from './values.ts';
 
-/** `mount` is in Compose's long syntax. */
-export function translateMount(project: ComposeJson, namespace: string, mount: ComposeJson): Mount {
+export function translateMount(project: ComposeProject, namespace: string, mount: ComposeMount): Mount {
   const base = {
     Type: mount.type,
     ...omitEmpty({ Source: mount.source }),
     Target: mount.target,
     ...omitEmpty({ ReadOnly: mount.read_only }),
   };
-  const volume = project.volumes?.[mount.source] ?? {};
+  const volume = project.volumes?.[mount.source ?? ''] ?? {};
   const volumeName: string = volume.name ?? `${namespace}_${mount.source}`;
   switch (mount.type) {
     case 'volume':
@@ -32,7 +31,7 @@ export function translateMount(project: ComposeJson, namespace: string, mount: C
   }
 }
 
-function translateVolumeOptions(namespace: string, volume: ComposeJson, options: ComposeJson): object {
+function translateVolumeOptions(namespace: string, volume: ComposeResource, options: ComposeMount['volume']): object {
   const own = omitEmpty({ NoCopy: options?.nocopy, Subpath: options?.subpath });
   if (volume.external) return own;
   const DriverConfig = omitEmpty({ Name: volume.driver, Options: volume.driver_opts });

@@ -1,5 +1,5 @@
 // Translates networks, a service's attachments to them, and its published ports.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposePort, ComposeProject, ComposeService } from '../../compose/project.ts';
 import type { DesiredSwarm } from '../desired.ts';
 import type { TaskSpec } from '../objects.ts';
 import { compareText, isEmpty, omitEmpty, toNonZero, withNamespace } from './values.ts';
@@ -8,13 +8,17 @@ import { compareText, isEmpty, omitEmpty, toNonZero, withNamespace } from './val
 const PREDEFINED_NETWORKS: ReadonlySet<string> = new Set(['default', 'bridge', 'host', 'none']);
 
 /** Swarm ignores `network_mode`, so a service that has it joins the default network like any other. */
-export const getAttachments = (service: ComposeJson): Readonly<Record<string, ComposeJson>> =>
-  isEmpty(service.networks) ? { default: null } : service.networks;
+export const getAttachments = ({ networks = {} }: ComposeService = {}): NonNullable<ComposeService['networks']> =>
+  isEmpty(networks) ? { default: null } : networks;
 
-export const getNetworkName = (project: ComposeJson, namespace: string, key: string): string =>
+export const getNetworkName = (project: ComposeProject, namespace: string, key: string): string =>
   project.networks?.[key]?.name ?? `${namespace}_${key}`;
 
-export function translateAttachments(project: ComposeJson, namespace: string, key: string): TaskSpec['Networks'] & {} {
+export function translateAttachments(
+  project: ComposeProject,
+  namespace: string,
+  key: string,
+): TaskSpec['Networks'] & {} {
   return Object.entries(getAttachments(project.services[key]))
     .map(([network, use]) => {
       const Target = getNetworkName(project, namespace, network);
@@ -25,10 +29,10 @@ export function translateAttachments(project: ComposeJson, namespace: string, ke
 }
 
 /** The keys of the networks that a service uses. The others are not created. */
-export const listUsedNetworks = (project: ComposeJson): readonly string[] =>
+export const listUsedNetworks = (project: ComposeProject): readonly string[] =>
   [...new Set(Object.values(project.services).flatMap((service) => Object.keys(getAttachments(service))))].sort();
 
-export function translateNetworks(project: ComposeJson, namespace: string): DesiredSwarm['networks'] {
+export function translateNetworks(project: ComposeProject, namespace: string): DesiredSwarm['networks'] {
   return listUsedNetworks(project).map((key) => {
     const network = project.networks?.[key] ?? {};
     const Name = getNetworkName(project, namespace, key);
@@ -36,7 +40,7 @@ export function translateNetworks(project: ComposeJson, namespace: string): Desi
     const IPAM = omitEmpty({
       Driver: network.ipam?.driver,
       Options: network.ipam?.options,
-      Config: network.ipam?.config?.map((pool: ComposeJson) =>
+      Config: network.ipam?.config?.map((pool) =>
         omitEmpty({ Subnet: pool.subnet, Gateway: pool.gateway, IPRange: pool.ip_range }),
       ),
     });
@@ -57,7 +61,7 @@ export function translateNetworks(project: ComposeJson, namespace: string): Desi
 }
 
 /** Swarm publishes every port of a range, where Compose picks one. Zero lets Swarm choose. */
-export function listPublishedPorts(port: ComposeJson): readonly number[] {
+export function listPublishedPorts(port: ComposePort): readonly number[] {
   const [first = 0, last = first] = String(port.published ?? 0)
     .split('-')
     .map(Number);
@@ -72,8 +76,8 @@ export interface PortConfig {
   readonly PublishMode: string;
 }
 
-export function translatePorts(service: ComposeJson): readonly PortConfig[] {
-  const ports: PortConfig[] = (service.ports ?? []).flatMap((port: ComposeJson) =>
+export function translatePorts(service: ComposeService): readonly PortConfig[] {
+  const ports: PortConfig[] = (service.ports ?? []).flatMap((port) =>
     listPublishedPorts(port).map((published) => ({
       Protocol: (port.protocol ?? 'tcp').toLowerCase(),
       TargetPort: port.target,

@@ -1,5 +1,5 @@
 // Builds the spec of a Swarm service, equal to the one that `docker stack deploy` sends.
-import type { ComposeJson } from '../../render/project-context.ts';
+import { type ComposeMount, type ComposeProject, listMounts } from '../../compose/project.ts';
 import type { ContainerSpec, ServiceSpec } from '../objects.ts';
 import { IMAGE_LABEL } from '../spec-fields.ts';
 import { translateContainer } from './container.ts';
@@ -17,26 +17,25 @@ import { omitEmpty, withNamespace } from './values.ts';
 /** What a service needs besides its definition in Compose's output. */
 export interface ServiceInputs extends Pick<ContainerSpec, 'Configs' | 'Secrets'> {
   /** Replaces the service's `volumes`, because files from git become configs. */
-  readonly volumes?: readonly ComposeJson[];
+  readonly volumes?: readonly ComposeMount[];
   /** `extra_hosts` as the Compose file has it. */
   readonly writtenHosts?: unknown;
 }
 
-/** `project` is Compose's output after `unescapeModel`, and has passed `checkSwarmProject`. */
+/** `project` has passed `checkSwarmProject`. */
 export function translateService(
-  project: ComposeJson,
+  project: ComposeProject,
   namespace: string,
   key: string,
   { Configs = [], Secrets = [], volumes, writtenHosts }: ServiceInputs = {},
 ): ServiceSpec {
-  const service = project.services[key];
+  const service = project.services[key] ?? {};
   const { deploy = {}, logging } = service;
-  const mounts: readonly ComposeJson[] = volumes ?? service.volumes ?? [];
-  const Mounts = mounts.map((mount) => translateMount(project, namespace, mount));
+  const Mounts = (volumes ?? listMounts(project, key)).map((mount) => translateMount(project, namespace, mount));
   const RestartPolicy = translateRestartPolicy(service);
   return {
     Name: `${namespace}_${key}`,
-    Labels: { ...withNamespace(namespace, deploy.labels), [IMAGE_LABEL]: service.image },
+    Labels: { ...withNamespace(namespace, deploy.labels), [IMAGE_LABEL]: service.image ?? '' },
     TaskTemplate: {
       ContainerSpec: {
         ...translateContainer(namespace, service, writtenHosts),

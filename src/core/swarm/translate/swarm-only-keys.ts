@@ -1,5 +1,6 @@
 // Finds the keys that show that a Compose file was written for Swarm.
-import type { ComposeJson } from '../../render/project-context.ts';
+import type { ComposeProject } from '../../compose/project.ts';
+import { getAt } from '../../json.ts';
 import type { Path } from '../../spec/yaml.ts';
 import { describeKey, type KeyFinding } from './key-finding.ts';
 import { isEmpty } from './values.ts';
@@ -8,20 +9,22 @@ import { isEmpty } from './values.ts';
 const DEPLOY_KEYS = ['placement', 'labels', 'endpoint_mode'];
 
 /** For a stack with `runtime: compose`. */
-export function findSwarmOnlyKeys(project: ComposeJson): KeyFinding[] {
+export function findSwarmOnlyKeys(project: ComposeProject): KeyFinding[] {
   const paths: Path[] = [];
-  for (const [name, { deploy = {} }] of Object.entries<ComposeJson>(project.services ?? {})) {
-    const keys = DEPLOY_KEYS.filter((key) => !isEmpty(deploy[key]));
+  for (const [name, { deploy = {} }] of Object.entries(project.services)) {
+    const keys = DEPLOY_KEYS.filter((key) => !isEmpty(getAt(deploy, [key])));
     if (deploy.mode && deploy.mode !== 'replicated') keys.push('mode');
     paths.push(...keys.map((key) => ['services', name, 'deploy', key]));
   }
   // Containers can join an attachable overlay network.
-  for (const [name, network] of Object.entries<ComposeJson>(project.networks ?? {}))
+  for (const [name, network] of Object.entries(project.networks ?? {}))
     if (network?.driver === 'overlay' && !network.external && !network.attachable)
       paths.push(['networks', name, 'driver']);
-  for (const section of ['configs', 'secrets'])
-    for (const [name, file] of Object.entries<ComposeJson>(project[section] ?? {}))
-      paths.push(...['external', 'template_driver'].filter((key) => file?.[key]).map((key) => [section, name, key]));
+  for (const section of ['configs', 'secrets'] as const)
+    for (const [name, file] of Object.entries(project[section] ?? {}))
+      paths.push(
+        ...['external', 'template_driver'].filter((key) => getAt(file, [key])).map((key) => [section, name, key]),
+      );
   return paths.map((path) => ({
     severity: 'warning',
     code: 'SWARM_FILE_ON_COMPOSE',

@@ -1,16 +1,7 @@
 // Converts values of Compose's output to the spelling of the Engine API.
-import type { ComposeJson } from '../../render/project-context.ts';
 import { type Labels, NAMESPACE_LABEL } from '../objects.ts';
 
 const NANOSECONDS: Readonly<Record<string, number>> = { ns: 1, µs: 1e3, us: 1e3, ms: 1e6, s: 1e9, m: 6e10, h: 3.6e12 };
-
-/** Compose doubles every `$` in its output, in keys too. */
-export function unescapeModel(value: ComposeJson): ComposeJson {
-  if (typeof value === 'string') return value.split('$$').join('$');
-  if (Array.isArray(value)) return value.map(unescapeModel);
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, child]) => [unescapeModel(key), unescapeModel(child)]));
-}
 
 /** Reads a duration as Go prints it, such as `1m30.5s`. */
 export function toNanoseconds(duration: string | undefined): number | undefined {

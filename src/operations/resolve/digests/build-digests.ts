@@ -1,10 +1,11 @@
 // Digests everything that the build of a service reads, including the builds of the services that it is based on.
+
 import { posix } from 'node:path';
+import type { ComposeBuild, ComposeProject } from '../../../core/compose/project.ts';
 import { isSameReference } from '../../../core/images/pins.ts';
 import { digestContent, digestParts } from '../../../core/render/content-digests.ts';
 import { getImageName } from '../../../core/render/desired.ts';
 import { listDockerfileImages } from '../../../core/render/dockerfile.ts';
-import type { ComposeJson } from '../../../core/render/project-context.ts';
 import type { RevisionFiles } from './revision-files.ts';
 
 export interface BuildDigest {
@@ -16,26 +17,26 @@ export interface BuildDigest {
 }
 
 /** Identifies the values behind a build's secret references and variables. Null if it has none. */
-export type DigestSecrets = (build: ComposeJson) => Promise<string | null>;
+export type DigestSecrets = (build: ComposeBuild) => Promise<string | null>;
 
 /** Returns the digests by service. */
 export async function digestBuilds(
   files: RevisionFiles,
-  model: ComposeJson,
+  model: ComposeProject,
   digestSecrets: DigestSecrets,
 ): Promise<ReadonlyMap<string, BuildDigest>> {
   const { context } = files;
   const images = new Map<string, string>();
-  for (const [name, service] of Object.entries<ComposeJson>(model.services))
+  for (const [name, service] of Object.entries(model.services))
     if (service.build) images.set(name, getImageName(context.project, name, service));
   const digests = new Map<string, BuildDigest>();
   const started = new Set<string>();
 
   async function visit(name: string): Promise<void> {
     const image = images.get(name);
-    if (image === undefined || started.has(name)) return;
+    const { build, platform } = model.services[name] ?? {};
+    if (!build || image === undefined || started.has(name)) return;
     started.add(name);
-    const { build, platform } = model.services[name];
     const { labels, ...definition } = build;
     const additional = Object.values(build.additional_contexts ?? {}).map(String);
     const dockerfile = build.context.startsWith('/')
@@ -63,7 +64,7 @@ export async function digestBuilds(
     const unfiltered = [build.context, ...additional].map((path) => digestContent(context, path) ?? '');
     digests.set(name, {
       image,
-      digest: digestParts(...contexts, JSON.stringify(definition), ...others.filter(Boolean)),
+      digest: digestParts(...contexts, JSON.stringify(definition), ...others.flatMap((part) => part || [])),
       former: digestParts(...unfiltered, JSON.stringify(definition)),
       bases,
     });
@@ -76,7 +77,7 @@ export async function digestBuilds(
 /** Finds the services that a build names as a context, or whose images it uses. `images` holds those of all builds. */
 async function findBases(
   files: RevisionFiles,
-  build: ComposeJson,
+  build: ComposeBuild,
   dockerfile: string | undefined,
   images: ReadonlyMap<string, string>,
 ): Promise<string[]> {

@@ -1,11 +1,13 @@
 // The resolve stage that digests the inputs which a model only names: builds, the files behind mounted links, and
 // seccomp profiles.
+
 import { posix } from 'node:path';
+import { type ComposeBuild, type ComposeProject, parseEscapedProject } from '../../../core/compose/project.ts';
 import { ignoreCodes } from '../../../core/fault.ts';
 import type { SecretRef } from '../../../core/render/app/render-app.ts';
 import { digestContent, digestParts, listFileMounts } from '../../../core/render/content-digests.ts';
 import type { Lookup } from '../../../core/render/interpolation.ts';
-import type { ComposeJson, InputDigests, ProjectContext } from '../../../core/render/project-context.ts';
+import type { InputDigests, ProjectContext } from '../../../core/render/project-context.ts';
 import { findTokens } from '../../../core/render/secrets/token.ts';
 import { type DigestAlias, getBuildScope, resolveAlias } from '../../../core/state/digest-alias.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
@@ -36,7 +38,7 @@ export async function digestInputs(
   text: string,
   variables: Variables,
 ): Promise<InputDigests> {
-  const model: ComposeJson = JSON.parse(text);
+  const model = parseEscapedProject(text);
   const digestSecrets: DigestSecrets = (build) => digestBuildSecrets(resolution, context, model, build, variables);
   const digest = (files: RevisionFiles): Promise<Digested> => digestRevision(files, model, digestSecrets);
   const { inputs, changes } = await digest(new RevisionFiles(context, resolution.tracked));
@@ -61,13 +63,13 @@ export async function digestInputs(
 
 async function digestRevision(
   files: RevisionFiles,
-  model: ComposeJson,
+  model: ComposeProject,
   digestSecrets: DigestSecrets,
 ): Promise<Digested> {
   const { context } = files;
   const links = new Map<string, { path: string; digest: string }>();
   const services = new Map<string, { digest: string }>();
-  for (const [name, service] of Object.entries<ComposeJson>(model.services)) {
+  for (const [name, service] of Object.entries(model.services)) {
     // What a container takes over once, when it is created.
     const fixed: string[] = [];
     const isRecreated = (context.extensions[name]?.onFileChange?.kind ?? 'recreate') === 'recreate';
@@ -133,14 +135,12 @@ async function keepFormerDigests(
 async function digestBuildSecrets(
   resolution: Resolution,
   { salt, inputDigest }: ProjectContext,
-  model: ComposeJson,
-  build: ComposeJson,
+  model: ComposeProject,
+  build: ComposeBuild,
   { secrets, lookup }: Variables,
 ): Promise<string | null> {
   const { deps, snapshot, secretUse, storeSecrets } = resolution;
-  const names: string[] = (build.secrets ?? []).flatMap(
-    ({ source }: ComposeJson) => model.secrets?.[source]?.environment ?? [],
-  );
+  const names = (build.secrets ?? []).flatMap(({ source }) => model.secrets?.[source]?.environment ?? []);
   const values = names.map((name) => lookup(name) ?? null);
   const refs = secretUse === 'closed' ? [] : findTokens(JSON.stringify([build, values]));
   const supplied = [...secrets, ...storeSecrets].filter(({ ref, policy }) => policy === null && refs.includes(ref));

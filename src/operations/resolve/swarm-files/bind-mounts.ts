@@ -1,7 +1,7 @@
 // Turns read-only bind mounts of repository paths into configs and secrets, because the nodes have no checkout.
+
 import { posix } from 'node:path';
-import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
-import type { ComposeJson } from '../../../core/render/project-context.ts';
+import type { ComposeMount, ServiceMount } from '../../../core/compose/project.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
@@ -36,18 +36,18 @@ export interface BindContext {
 interface ConvertedBind {
   readonly files: readonly MountedFile[];
   /** What remains under `volumes`. */
-  readonly volumes: readonly ComposeJson[];
+  readonly volumes: readonly ComposeMount[];
 }
 
 const REFUSED: ConvertedBind = { files: [], volumes: [] };
 
-export async function convertBind(context: BindContext, volume: ComposeJson): Promise<ConvertedBind> {
+export async function convertBind(context: BindContext, volume: ServiceMount): Promise<ConvertedBind> {
   const { resolution } = context;
   const { tracked, treeDir } = resolution;
-  const written = pathWithin(treeDir, unescapeDollars(volume.source));
+  const written = pathWithin(treeDir, volume.source);
   if (written === null) return { files: [], volumes: [volume] };
 
-  const target = posix.resolve('/', unescapeDollars(volume.target));
+  const target = posix.resolve('/', volume.target);
   const shown = written || 'the repository';
   const path = (await tracked.followLinks(written)) ?? written;
   const entries = tracked.list(path);

@@ -1,12 +1,21 @@
 // Works out the configs and secrets of a Swarm stack, and where each service gets them. It writes nothing.
+
 import { posix } from 'node:path';
-import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
-import type { ComposeJson } from '../../../core/render/project-context.ts';
+import {
+  type ComposeFile,
+  type ComposeMount,
+  type ComposeProject,
+  type ComposeService,
+  getFilePath,
+  listMounts,
+  listServiceFiles,
+  type ServiceFile,
+} from '../../../core/compose/project.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { Path } from '../../../core/spec/yaml.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
-import { getFilePath, type ServiceFiles, type SwarmFiles } from '../../../core/swarm/files.ts';
-import type { Labels, NamedSpec } from '../../../core/swarm/objects.ts';
+import type { ServiceFiles, SwarmFiles } from '../../../core/swarm/files.ts';
+import type { NamedSpec } from '../../../core/swarm/objects.ts';
 import { pathWithin } from '../../stack-paths.ts';
 import { type Declaration, renderDeclaration } from '../declaration.ts';
 import type { Resolution } from '../resolution.ts';
@@ -16,7 +25,7 @@ import { type FileContent, readDeclaredFile } from './read-content.ts';
 
 export interface SwarmFilesInput {
   /** Compose's final output, with its secrets opened. */
-  readonly project: ComposeJson;
+  readonly project: ComposeProject;
   /** The values of the variables that `environment:` names. */
   readonly environment: Readonly<Record<string, string>>;
   readonly salt: string;
@@ -44,15 +53,15 @@ class FileResolver {
 
   async resolve(): Promise<SwarmFiles> {
     const services = new Map<string, ServiceFiles>();
-    for (const [name, service] of Object.entries<ComposeJson>(this.#input.project.services ?? {}))
+    for (const [name, service] of Object.entries(this.#input.project.services))
       services.set(name, await this.#resolveService(name, service));
     this.#refuseRepositoryDevices();
     return { files: this.#files.list(), contents: this.#files.contents, services };
   }
 
   #refuseRepositoryDevices(): void {
-    for (const [key, volume] of Object.entries<ComposeJson>(this.#input.project.volumes ?? {})) {
-      const device = unescapeDollars(String(volume?.driver_opts?.device));
+    for (const [key, volume] of Object.entries(this.#input.project.volumes ?? {})) {
+      const device = String(volume?.driver_opts?.device);
       // Compose makes the path absolute only if the volume names its driver.
       const path = /^\.\.?(?:\/|$)/.test(device) ? device : pathWithin(this.#resolution.treeDir, device);
       if (path === null) continue;
@@ -69,7 +78,7 @@ class FileResolver {
     return this.#input.locate(path) ?? this.#resolution.stack.place;
   }
 
-  async #resolveService(name: string, service: ComposeJson): Promise<ServiceFiles> {
+  async #resolveService(name: string, service: ComposeService): Promise<ServiceFiles> {
     const { decrypt: decrypts = true, onFileChange } = this.#extensions[name] ?? {};
     if (onFileChange?.kind === 'signal' || onFileChange?.kind === 'ignore')
       this.#resolution.block({
@@ -80,29 +89,20 @@ class FileResolver {
       });
 
     const mounted: MountedFile[] = [];
-    for (const kind of ['config', 'secret'] as const)
-      for (const use of service[`${kind}s`] ?? [])
-        mounted.push({
-          kind,
-          name: await this.#addDeclared(kind, use.source, decrypts),
-          target: {
-            Name: getTargetName(kind, use),
-            UID: use.uid || '0',
-            GID: use.gid || '0',
-            Mode: typeof use.mode === 'string' ? Number.parseInt(use.mode, 8) : (use.mode ?? 0o444),
-          },
-        });
+    for (const use of listServiceFiles(this.#input.project, name)) {
+      const Mode = typeof use.mode === 'string' ? Number.parseInt(use.mode, 8) : (use.mode ?? 0o444);
+      const target = { Name: getTargetName(use), UID: use.uid || '0', GID: use.gid || '0', Mode };
+      mounted.push({ kind: use.kind, name: await this.#addDeclared(use.kind, use.source, decrypts), target });
+    }
 
-    const declared: readonly ComposeJson[] = service.volumes ?? [];
+    const declared = listMounts(this.#input.project, name);
     const targets = [
       ...mounted.map(({ kind, target }) => getFilePath(kind, target.Name)),
-      ...[
-        ...declared.map(({ target }) => target),
-        ...(service.tmpfs ?? []).map((line: string) => line.split(':')[0]),
-      ].map((target) => posix.resolve('/', unescapeDollars(target))),
+      ...declared.map(({ target }) => posix.resolve('/', target)),
+      ...(service.tmpfs ?? []).map((line) => posix.resolve('/', line.replace(/:.*/, ''))),
     ];
     const context = { resolution: this.#resolution, files: this.#files, service: name, decrypts, targets };
-    const volumes: ComposeJson[] = [];
+    const volumes: ComposeMount[] = [];
     for (const [index, volume] of declared.entries()) {
       const converted =
         volume.type === 'bind'
@@ -131,18 +131,18 @@ class FileResolver {
     if (definition.external) return this.#files.addExternal(declaration);
     if (definition.driver) return this.#files.addDriven(declaration);
     const content = definition.file
-      ? await readDeclaredFile(this.#resolution, unescapeDollars(definition.file), { ...declaration, decrypts })
+      ? await readDeclaredFile(this.#resolution, definition.file, { ...declaration, decrypts })
       : this.#readInline(declaration, definition);
     return content ? this.#files.add(declaration, content) : spec.Name;
   }
 
   /** Any variable may be a secret, so inline content counts as private. */
-  #readInline({ kind, key }: FileDeclaration, { environment: variable, content = '' }: ComposeJson): FileContent {
+  #readInline({ kind, key }: FileDeclaration, { environment: variable = '', content = '' }: ComposeFile): FileContent {
     const { environment } = this.#input;
     const value = Object.hasOwn(environment, variable) ? environment[variable] : '';
     return {
       origin: variable ? `the variable ${variable} of ${kind} ${key}` : `the content of ${kind} ${key}`,
-      bytes: Buffer.from(variable ? (value ?? '') : unescapeDollars(content)),
+      bytes: Buffer.from(variable ? (value ?? '') : content),
       committed: null,
       isDecrypted: false,
     };
@@ -150,16 +150,13 @@ class FileResolver {
 }
 
 /** Compose spells out the default target, and `docker stack deploy` does not. The path in the container is the same. */
-function getTargetName(kind: SwarmFileKind, { source, target }: ComposeJson): string {
-  return !target || (kind === 'secret' && target === `/run/secrets/${source}`) ? source : unescapeDollars(target);
+function getTargetName({ kind, source, target }: ServiceFile): string {
+  return !target || (kind === 'secret' && target === `/run/secrets/${source}`) ? source : target;
 }
 
-const unescapeMap = (map: Labels = {}): Labels =>
-  Object.fromEntries(Object.entries(map).map(([key, value]) => [unescapeDollars(key), unescapeDollars(value)]));
-
-const buildSpec = (definition: ComposeJson, defaultName: string): NamedSpec => ({
-  Name: unescapeDollars(definition.name ?? defaultName),
-  Labels: unescapeMap(definition.labels),
+const buildSpec = (definition: ComposeFile, defaultName: string): NamedSpec => ({
+  Name: definition.name ?? defaultName,
+  Labels: definition.labels ?? {},
   ...(definition.template_driver ? { Templating: { Name: definition.template_driver } } : {}),
-  ...(definition.driver ? { Driver: { Name: definition.driver, Options: unescapeMap(definition.driver_opts) } } : {}),
+  ...(definition.driver ? { Driver: { Name: definition.driver, Options: definition.driver_opts ?? {} } } : {}),
 });
