@@ -1,10 +1,10 @@
 // Finishes the work of crashed processes on one node: interrupted hooks, quiesced services and restores.
 import { asFault, type Fault } from '../core/fault.ts';
-import { listQuiescedStacks } from '../operations/guards/quiesce-records.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
 import {
   formatResumedPhase,
   listInterruptedStacks,
+  listUnreleasedStacks,
   resumeInterruptedWork,
 } from '../operations/lifecycle/resume-interrupted.ts';
 import { buildRestoreOptions } from '../operations/requests/request-operation.ts';
@@ -81,15 +81,17 @@ export class Recovery {
     for (const stack of listInterruptedStacks(this.#scope.ctx).filter(this.#scope.owns)) this.#startRecovery(stack);
   }
 
-  /** Restarts the services that crashed processes quiesced, and retries the restores that stopped in their switch. */
+  /** Restarts quiesced services, ends abandoned post phases, and retries the restores that stopped in their switch. */
   recoverInterruptedWork(): void {
     const isBusy = (stack: string): boolean => isLocked(this.#scope.deps, stack) || this.#recovering.has(stack);
     try {
       const nowMs = this.#scope.deps.clock.nowMs();
-      const quiesced = this.#monitor.isReachable ? listQuiescedStacks(this.#scope.ctx).filter(this.#scope.owns) : [];
+      const unreleased = this.#monitor.isReachable
+        ? listUnreleasedStacks(this.#scope.ctx).filter(this.#scope.owns)
+        : [];
       for (const stack of this.#unquiesceRetries.keys())
-        if (!quiesced.includes(stack)) this.#unquiesceRetries.delete(stack);
-      for (const stack of quiesced) {
+        if (!unreleased.includes(stack)) this.#unquiesceRetries.delete(stack);
+      for (const stack of unreleased) {
         if (isBusy(stack) || (this.#unquiesceRetries.get(stack) ?? 0) > nowMs) continue;
         this.#unquiesceRetries.set(stack, nowMs + UNQUIESCE_RETRY_MS);
         this.#startRecovery(stack);

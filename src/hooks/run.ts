@@ -18,6 +18,8 @@ export interface HookInput {
   readonly revision: string;
   /** The sequence returned by `planActions`. */
   readonly actions: readonly HookAction[];
+  /** The outputs of the earlier run that this one continues. */
+  readonly outputs?: HookState['outputs'] | undefined;
   /** Aborts the current action. The run then restores replica counts and ends as `cancelled`. */
   readonly signal?: AbortSignal;
 }
@@ -58,7 +60,7 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     stop: '',
     ending: null,
     captured: {},
-    outputs: {},
+    outputs: input.outputs ?? {},
     records: [],
     current: null,
     changed: [],

@@ -33,6 +33,7 @@ const KEYS = {
     overlayFiles: 'overlay-files/',
     overlayPins: 'overlay-pins/',
     hookRuns: 'hook-run/',
+    openPhases: 'open-phase/',
     hookOnceMarkers: 'hook-once/',
     hookLogs: 'hook-log/',
     backupSchedules: 'backup-schedule/',
@@ -160,7 +161,7 @@ describe('stored keys', () => {
 });
 
 describe('clearStack', () => {
-  const NESTED = ['hook-run/', 'hook-once/', 'hook-log/', 'writable/'];
+  const NESTED = ['hook-run/', 'open-phase/', 'hook-once/', 'hook-log/', 'writable/'];
   const toKey = (prefix: string, stack: string): string => prefix + stack + (NESTED.includes(prefix) ? '/files' : '');
 
   it.each<[ClearOccasion, string[]]>([

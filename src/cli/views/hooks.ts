@@ -83,6 +83,7 @@ function listActionNotes(action: HookAction): readonly string[] {
     ...(action.retries === 0 ? [] : [action.retries === 1 ? '1 retry' : `${action.retries} retries`]),
     ...(action.onFailure === 'continue' ? ['continues on failure'] : []),
     ...(action.once === null ? [] : ['once per desired state']),
+    ...(action.always ? ['also after a failure'] : []),
   ];
 }
 

@@ -17,6 +17,8 @@ interface ActionCommon {
   /** The number of attempts allowed after the first. */
   readonly retries: number;
   readonly once: 'revision' | null;
+  /** Set if the action also runs after its operation has failed. It is otherwise absent, because actions are hashed. */
+  readonly always?: true;
 }
 
 /** A replica count, or a runtime ref that resolves to one. */

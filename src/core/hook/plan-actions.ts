@@ -61,6 +61,7 @@ function buildAction(input: ActionLists, declared: Exclude<Declared, { rehearse:
     weight: declared.weight ?? 0,
     retries: declared.retries ?? job?.retries ?? 0,
     once: declared.once ?? null,
+    ...(declared.always && { always: true as const }),
   } as const;
   const unnamed: HookAction = { ...body, ...common, name: '' };
   return { ...unnamed, name: declared.name ?? describeAction(unnamed) };
@@ -102,11 +103,14 @@ function buildActionBody(input: ActionLists, declared: Declared, id: string): Bo
       kind: 'if',
       value: declared.if.value,
       test: toConditionTest(declared.if),
-      yes: numberActions(input, declared.then, `${id}/then/`),
-      no: numberActions(input, declared.else ?? [], `${id}/else/`),
+      yes: numberActions(input, inheritAlways(declared.then, declared.always), `${id}/then/`),
+      no: numberActions(input, inheritAlways(declared.else ?? [], declared.always), `${id}/else/`),
     };
   throw new Error(`action ${id}: unsupported action type ${getActionVerb(declared)}`);
 }
+
+const inheritAlways = (branch: readonly Declared[], always = false): readonly Declared[] =>
+  branch.map((action) => ({ always, ...action }));
 
 type DeclaredCondition = Extract<Declared, { readonly if: unknown }>['if'];
 

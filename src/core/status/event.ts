@@ -28,6 +28,7 @@ export type EventReason =
   | 'FilesAhead'
   | 'ForgeFailed'
   | 'ForgeRecovered'
+  | 'HookIncomplete'
   | 'HookResumed'
   | 'HooksLost'
   | 'ImageAvailable'

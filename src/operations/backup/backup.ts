@@ -4,7 +4,7 @@ import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/a
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import { Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -24,7 +24,9 @@ import type { OperationContext } from '../context.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
+import { endAbandonedPhases, endPostPhase, withRemarks } from '../hooks/end-open-phases.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
+import { openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
@@ -95,7 +97,16 @@ export async function backup(parent: OperationContext, stack: string, options: B
     deps,
     { operation: isNested ? 'backup-step' : 'backup', stack, request, desired: applied.desired },
     { signal, leases: isNested ? [] : [stack], exclusive: true, fallback: 'ARCHIVE_FAILED' },
-    (signal, run) => runBackup(ctx, applied, { ...options, signal }, run),
+    (signal, run) =>
+      runBackup(ctx, applied, { ...options, signal }, run).catch(async (error: unknown) => {
+        if (isNested) throw error;
+        const remarks = await endPostPhase(
+          ctx,
+          { stack, operation: 'backup' },
+          { note: options.note, ended: run.addHook },
+        );
+        throw withRemarks(asFault(error, 'ARCHIVE_FAILED'), remarks);
+      }),
   );
 }
 
@@ -112,6 +123,10 @@ async function runBackup(
   if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
   await unquiesceStack(ctx, stack, signal, options.move);
   const subject = await loadDeployedSubject(ctx, applied, signal);
+  if (!options.isNested && subject.stack.hooks['post_backup']?.length) {
+    await endAbandonedPhases(ctx, stack, { signal, note: options.note, ended: run.addHook });
+    openPostPhase(ctx.deps, { stack, operation: 'backup', ...(options.move && { request: options.move }) });
+  }
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   if (ctx.deps.archives) await probeStore(getMainStore(ctx.deps.archives));
   if (!options.isNested) await probeRepository(ctx, subject.stack, signal);

@@ -10,6 +10,7 @@ import type { StoredActionLog } from '../../ports/hooks.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { OperationContext } from '../context.ts';
+import { recordPhaseProgress } from './open-phases.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {
@@ -24,8 +25,9 @@ export function summarizeRun({ run, ended, records, actions }: HookState): strin
 }
 
 /** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
-export function clearHookRun(ctx: OperationContext, { outcome, state }: HookResult): void {
-  if (outcome !== 'restoreFailed') ctx.deps.state.hookJournal.clear(runKey(state.run));
+export function clearHookRun(ctx: OperationContext, result: HookResult): void {
+  recordPhaseProgress(ctx.deps, result);
+  if (result.outcome !== 'restoreFailed') ctx.deps.state.hookJournal.clear(runKey(result.state.run));
 }
 
 /** Detects a crash that happened after the result was added to the history but before the journal was cleared. */

@@ -1,7 +1,7 @@
 // Runs one hook phase, or the pre and post phases around an operation.
 import { withoutHttpActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
-import type { HookRun } from '../../core/hook/run-state.ts';
+import type { HookRun, HookState } from '../../core/hook/run-state.ts';
 import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
@@ -23,6 +23,8 @@ export interface PhaseOptions {
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
+  /** Runs only these of the phase's actions, with the outputs of those that ran before. */
+  readonly remainder?: Pick<HookState, 'actions' | 'outputs'>;
 }
 
 /** Returns null if the phase has no actions. The caller records the outcome and then calls `clearHookRun`. */
@@ -34,8 +36,9 @@ export async function runPhase(
 ): Promise<HookResult | null> {
   const { stack, snapshot, resolved } = subject;
   const { actions: declared, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
+  const due = options.remainder?.actions ?? declared;
   // A request would reach a live address. A rehearsal lists it as not exercised, and a drill fails.
-  const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(declared) : declared;
+  const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(due) : due;
   if (actions.length === 0) return null;
   // An action may print the environment of a container that an earlier process deployed.
   await hideDeployedSecrets(ctx.forStack(stack), stack.name);
@@ -54,6 +57,7 @@ export async function runPhase(
     },
     revision: snapshot.revision.commit,
     actions,
+    outputs: options.remainder?.outputs,
     signal: options.signal,
   });
   stopIfSuspended();

@@ -1,9 +1,11 @@
 // Finds the stacks that an interrupted hook, backup or restart left unfinished or scaled down.
+
 import { Fault } from '../../core/fault.ts';
 import { toHookResult } from '../../hooks/result.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { OperationContext } from '../context.ts';
 import { getQuiesceCause, listQuiescedStacks } from '../guards/quiesce-records.ts';
+import { listAbandonedPhases } from './open-phases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {
@@ -15,6 +17,7 @@ export function describeUnfinishedWork(ctx: OperationContext, stack: string): re
         : `${run.phase} was interrupted`,
     ),
     ...(listQuiescedStacks(ctx).includes(stack) ? [`a ${getQuiesceCause(ctx, stack)} was interrupted`] : []),
+    ...listAbandonedPhases(ctx.deps, stack).map(({ operation }) => `post_${operation} has not ended`),
   ];
 }
 

@@ -4,13 +4,20 @@
 import type { OperationContext } from '../context.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { withGate } from '../guards/with-stack-run.ts';
+import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
+import { listAbandonedPhases } from '../hooks/open-phases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
 export const listInterruptedStacks = (ctx: OperationContext): readonly string[] => [
-  ...new Set([...listStacksWithUnfinishedHooks(ctx), ...listQuiescedStacks(ctx)]),
+  ...new Set([...listStacksWithUnfinishedHooks(ctx), ...listUnreleasedStacks(ctx)]),
+];
+
+/** Lists the stacks that an operation left quiesced, or without its post phase. */
+export const listUnreleasedStacks = (ctx: OperationContext): readonly string[] => [
+  ...new Set([...listQuiescedStacks(ctx), ...listAbandonedPhases(ctx.deps).map(({ stack }) => stack)]),
 ];
 
 type Options = Omit<Parameters<typeof resumeInterruptedHooks>[2], 'ended'>;
@@ -28,6 +35,7 @@ export async function resumeInterruptedWork(
   await withGate(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (signal) => {
     for (const phase of await resumeInterruptedHooks(ctx, [stack], { ...options, signal })) onResumed(phase);
     await unquiesceStack(ctx, stack, signal);
+    await endAbandonedPhases(ctx, stack, { signal, note: options.note });
   });
 }
 

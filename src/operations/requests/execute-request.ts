@@ -21,6 +21,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { withLeases } from '../guards/with-leases.ts';
+import { endRequestPhases } from '../hooks/end-open-phases.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
@@ -208,13 +209,14 @@ async function executeClaimed(
       throw outage;
     }
     if (shouldRetry || signal.aborted) throw fault;
+    detail = [message, ...(await host.runUnlocked(() => endRequestPhases(ctx, id)))].join('; ');
     // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
     holdUnrestoredStacks(deps, id, listRestoreTargets(work));
     return finishRequest(
       ctx,
       trust,
       stack,
-      recordTransition(trust, current, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail: message }),
+      recordTransition(trust, current, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail }),
       log,
     );
   }

@@ -10,6 +10,8 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { assertUnblocked } from '../guards/find-blocker.ts';
 import { withGate } from '../guards/with-stack-run.ts';
+import { withRemarks } from '../hooks/end-open-phases.ts';
+import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
@@ -137,8 +139,7 @@ async function runRestore(journal: RestoreJournal, options: RestoreOptions): Pro
           ...(isHandover && journal.record.phase === 'switched' && { rescue: 'due' as const }),
         });
         await rescueWrites(journal, options.signal);
-        await rollBack(journal);
-        throw fault;
+        throw withRemarks(fault, await rollBack(journal));
       }
     }
     await rescueWrites(journal, options.signal);
@@ -160,6 +161,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'begun') {
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
     await unquiesceStack(journal.ctx, target, signal);
+    openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
     const safetyArchive = journal.plan.safety ? await options.backup(target, 'safety') : null;
     if (safetyArchive === null) journal.save({ phase: 'archived' });
     else {
@@ -209,6 +211,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     journal.report('beside its archive', await compareWithArchive(journal, after, signal));
     journal.report(target, 'deployed and healthy', { phase: 'deployed' });
   }
+  forgetPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
   await finishRestore(journal, signal);
 }
 

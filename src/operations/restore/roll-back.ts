@@ -5,6 +5,7 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
+import { endPostPhase } from '../hooks/end-open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
@@ -21,17 +22,24 @@ import { removeStagedData } from './stage-data.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
 
-/** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */
-export async function rollBack(journal: RestoreJournal): Promise<void> {
+/**
+ * Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. The result
+ * says what became of `post_restore`.
+ */
+export async function rollBack(journal: RestoreJournal): Promise<readonly string[]> {
   const { store, state, clock, files, settings } = journal.ctx.deps;
   const { signal } = new AbortController();
   const { plan, before } = journal.record;
   const { target } = plan;
+  const remarks: string[] = [];
+  const endHooks = () => endPostPhase(journal.ctx, { stack: target, operation: 'restore' }, { note: journal.note });
   try {
     await removeFirstBoot(journal.ctx, plan, signal);
     // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
     if (plan.live !== null && !journal.record.switch?.undo)
       await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);
+    // A new stack is about to be removed, so its actions cannot wait for the end of the rollback.
+    if (plan.live === null && !journal.record.switch?.undo) remarks.push(...(await endHooks()));
     await undoSwitch(journal, signal);
     unpinOverlayPaths(journal.ctx.deps, plan);
     putGeneration(state, target, before.generation);
@@ -75,6 +83,10 @@ export async function rollBack(journal: RestoreJournal): Promise<void> {
       { data: { restore: journal.record.id }, cause: error },
     );
   }
+  remarks.push(...(await endHooks()));
+  const { fault } = journal.record;
+  if (fault && remarks.length > 0)
+    journal.save({ fault: { ...fault, message: [fault.message, ...remarks].join('; ') } });
   publishEvent(journal.ctx.deps, {
     stack: target,
     level: 'error',
@@ -83,6 +95,7 @@ export async function rollBack(journal: RestoreJournal): Promise<void> {
     revision: plan.commit,
   });
   journal.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
+  return remarks;
 }
 
 async function redeployPrevious(journal: RestoreJournal, revision: string, signal: AbortSignal): Promise<void> {

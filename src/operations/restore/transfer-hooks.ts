@@ -1,8 +1,10 @@
 // Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
+
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { OperationContext } from '../context.ts';
 import { withLeases } from '../guards/with-leases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
+import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 
@@ -13,6 +15,8 @@ export interface CompletedPhaseLog {
 }
 
 export interface TransferHookOptions {
+  /** The ID of the request, which ends the post phase if it fails. */
+  readonly id: string;
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
   readonly startedAtMs: number;
@@ -30,7 +34,9 @@ export async function withTransferHooks<T>(
   const { before, after } = selectOperationPhases(operation);
   await runPhases(ctx.forStack(stacks.from), operation, stacks.from, before, 'deployed', options);
   const result = await work();
+  if (stacks.from !== stacks.to) forgetPostPhase(ctx.deps, { stack: stacks.from, operation });
   await runPhases(ctx.forStack(stacks.to), operation, stacks.to, after, 'this', options);
+  forgetPostPhase(ctx.deps, { stack: stacks.to, operation });
   return result;
 }
 
@@ -40,7 +46,7 @@ async function runPhases(
   stack: string,
   phases: readonly string[],
   runningRevision: 'deployed' | 'this',
-  { signal, note, startedAtMs, completedPhases }: TransferHookOptions,
+  { id, signal, note, startedAtMs, completedPhases }: TransferHookOptions,
 ): Promise<void> {
   const pending = phases.filter((phase) => !completedPhases.has(phase));
   if (pending.length === 0) return;
@@ -51,6 +57,9 @@ async function runPhases(
       for (const { state, fault } of await resumeInterruptedHooks(ctx, [stack], { signal, ...progress }))
         if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
       const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runningRevision };
+      const postPhase = `post_${operation}`;
+      if (subject.stack.hooks[postPhase]?.length && !completedPhases.has(postPhase))
+        openPostPhase(ctx.deps, { stack, operation, request: id });
       const completed = {
         has: (phase: string) => !pending.includes(phase) || completedPhases.has(phase),
         add: completedPhases.add,

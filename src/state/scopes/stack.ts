@@ -1,6 +1,7 @@
 // The values that are stored per stack. The ID is the stack's name unless a comment gives another.
 
 import type { Reloaded } from '../../core/diff/context.ts';
+import type { OpenPhase } from '../../core/hook/open-phase.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -74,6 +75,8 @@ export function defineStackScope(store: StateStore) {
 
     /** Unfinished hook runs, by `runKey`. */
     hookRuns: define<HookState>('hook-run/', { isNested: true, clearOn: 'always' }),
+    /** The ID is `STACK/PHASE`. */
+    openPhases: define<OpenPhase>('open-phase/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */

@@ -115,3 +115,14 @@ describe('an invalid job is rejected at load with its position', () => {
     expect(performance.now() - started).toBeLessThan(1_000);
   });
 });
+
+it.each([
+  ['post_backup', []],
+  ['post_move', []],
+  ['pre_backup', ['HOOK_MISPLACED']],
+  ['post_update', ['HOOK_MISPLACED']],
+])('accepts `always` only where it has an effect: %s', (phase, codes) => {
+  const place = () => ({ file: 'stack.yaml', line: 1, column: 1 });
+  const diagnostics = checkHookActions({ [phase]: [{ sleep: '1s', always: true }] }, new Set(), new Map(), { place });
+  expect(diagnostics.map(({ code }) => code)).toEqual(codes);
+});

@@ -465,7 +465,7 @@ describe('a restore in place', () => {
     const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-    expect((await faultOf(run(world, plan))).message).toBe('no');
+    expect((await faultOf(run(world, plan))).message).toMatch(/^no; .*post_restore: job say$/);
     expectUnchanged(world);
     expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({
       phase: 'failed',

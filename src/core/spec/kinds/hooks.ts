@@ -36,6 +36,9 @@ export const PHASES = [
 ] as const;
 export type HookPhase = (typeof PHASES)[number];
 
+/** The operations whose post phase may have actions with `always`. */
+export const ALWAYS_OPERATIONS = ['backup', 'restore', 'recover', 'clone', 'move'] as const;
+
 const commonFields = {
   name: Type.Optional(
     Type.String({
@@ -61,6 +64,13 @@ const commonFields = {
   once: Type.Optional(
     oneOf(['revision'], {
       description: '`revision`: run only once for a desired state, until another one is deployed',
+    }),
+  ),
+  always: Type.Optional(
+    Type.Boolean({
+      description:
+        '`true` to run this action of a post phase even if the backup, restore, recovery, clone or move fails',
+      default: false,
     }),
   ),
 };
@@ -227,6 +237,7 @@ export interface IfAction {
   readonly weight?: number;
   readonly retries?: number;
   readonly once?: 'revision';
+  readonly always?: boolean;
 }
 
 // `then` and `else` contain actions, so the schema is recursive and its type is declared manually.

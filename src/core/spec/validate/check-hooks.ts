@@ -3,6 +3,7 @@ import { isPrePhase } from '../../hook/phase.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import {
   type Action,
+  ALWAYS_OPERATIONS,
   checkActionPhase,
   checkHookCommand,
   checkHookUrl,
@@ -30,6 +31,8 @@ export const checkJobName = (name: string, job: Job, checked: Pick<Checked<'Job'
           place: checked.place(['name']),
         },
       ];
+
+const ALWAYS_PHASES = ALWAYS_OPERATIONS.map((operation) => `post_${operation}`);
 
 /** Checks that hook actions name existing jobs and services, and that each action can run in its phase. */
 export function checkHookActions(
@@ -76,6 +79,15 @@ export function checkHookActions(
                 ? 'use a job with `context: container`'
                 : 'move it to a later phase',
           place: checked.place([...actionPath, verb], 'key'),
+        });
+      if ('always' in action && action.always && !ALWAYS_PHASES.includes(phase))
+        diagnostics.push({
+          severity: 'error',
+          code: 'HOOK_MISPLACED',
+          summary: `\`always\` is not allowed in ${phase}`,
+          detail: `it applies only to ${formatNameList(ALWAYS_PHASES)}`,
+          help: "remove it; a failed deploy's post phases run with the next deploy that succeeds",
+          place: checked.place([...actionPath, 'always'], 'key'),
         });
       for (const { service, path: servicePath } of services === null ? [] : listActionServices(action))
         if (!services?.includes(service))

@@ -5,6 +5,7 @@ import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
 import type { Step } from '../../../engine/step.ts';
 import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
+import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
@@ -104,6 +105,11 @@ export function createFinishHooksStep(run: DeployRun): Step<DeployTarget> {
         newest: () => run.stacks.get(payload.stack)?.snapshot ?? null,
       });
       await unquiesceStack(run.ctx, payload.stack, ctx.signal);
+      await endAbandonedPhases(run.ctx, payload.stack, {
+        signal: ctx.signal,
+        note: ctx.note,
+        ended: (hook) => run.recordHook(payload.stack, hook),
+      });
       // Replica counts have been restored, so evaluate the stack again.
       setEvaluation(run, ctx, await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack));
       // A phase that failed because of the crash fails this attempt too, since its jobs may not be safe to repeat.

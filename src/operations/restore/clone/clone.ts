@@ -9,6 +9,8 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getActiveMove } from '../../guards/quiesce-records.ts';
+import { endPostPhase } from '../../hooks/end-open-phases.ts';
+import { openPostPhase } from '../../hooks/open-phases.ts';
 import { copyImages } from '../../images/copy-images.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { planTransfer } from '../plan-transfer.ts';
@@ -90,6 +92,12 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
         else {
           await ensureArchive();
           await restoreTarget();
+        }
+        // The source of a move stays stopped after its backup, so the target ends what `pre_backup` began.
+        if (operation === 'move' && plan.archive === null && !completedPhases.has('post_move')) {
+          const owner = { stack: target, operation: 'backup', request: id } as const;
+          openPostPhase(ctx.deps, owner);
+          await endPostPhase(ctx, owner, { signal: options.signal, note: options.note, takesLease: true });
         }
       },
     );

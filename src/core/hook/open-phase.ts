@@ -1,0 +1,42 @@
+// Decides what remains of a post phase whose operation has failed: the actions with `always`, and the skipped ones.
+import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
+import { flattenActions, type HookAction } from './action.ts';
+import type { HookState } from './run-state.ts';
+
+/** A post phase whose operation has begun. It is stored until the phase has succeeded or its `always` actions have run. */
+export interface OpenPhase {
+  readonly stack: string;
+  readonly operation: (typeof ALWAYS_OPERATIONS)[number];
+  /** The request that runs the operation, and that resumes it after an interruption. */
+  readonly request?: string;
+  /** Whether each action that has started has also succeeded. */
+  readonly results: Readonly<Record<string, boolean>>;
+  readonly outputs: Readonly<Record<string, string>>;
+  /** How often the `always` actions have been tried since the operation failed. */
+  readonly attempts: number;
+  readonly retryAtMs: number;
+}
+
+/** The name is part of the key, because another commit may have another action at the same position. */
+const toResultKey = ({ id, name }: Pick<HookAction, 'id' | 'name'>): string => `${id} ${name}`;
+
+export function withResults(open: OpenPhase, { records, outputs }: HookState): OpenPhase {
+  const results = records.map((record) => [toResultKey(record), !['failed', 'cancelled'].includes(record.result)]);
+  return { ...open, results: { ...open.results, ...Object.fromEntries(results) }, outputs };
+}
+
+/** Selects the `always` actions that have yet to succeed, with each `if` around them. No failure ends this sequence. */
+export function selectAlwaysActions(actions: readonly HookAction[], open: OpenPhase): readonly HookAction[] {
+  return actions.flatMap((action): HookAction[] => {
+    if (action.kind !== 'if')
+      return action.always && !open.results[toResultKey(action)] ? [{ ...action, onFailure: 'continue' }] : [];
+    const yes = selectAlwaysActions(action.yes, open);
+    const no = selectAlwaysActions(action.no, open);
+    return yes.length + no.length === 0 ? [] : [{ ...action, onFailure: 'continue', yes, no }];
+  });
+}
+
+export const listSkippedActions = (actions: readonly HookAction[], open: OpenPhase): readonly HookAction[] =>
+  flattenActions(actions).filter(
+    (action) => action.kind !== 'if' && !action.always && !(toResultKey(action) in open.results),
+  );

@@ -1,0 +1,40 @@
+// Records the post phases of running backups, restores and transfers, so that a failure or a crash can still end them.
+import { type OpenPhase, withResults } from '../../core/hook/open-phase.ts';
+import type { HookResult } from '../../hooks/result.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { findBlocker } from '../guards/find-blocker.ts';
+
+export type PhaseOwner = Pick<OpenPhase, 'stack' | 'operation' | 'request'>;
+
+export const toOpenPhaseId = ({ stack, operation }: PhaseOwner): string => `${stack}/post_${operation}`;
+
+/** Call it before the operation's pre phase. */
+export function openPostPhase({ state }: Dependencies, owner: PhaseOwner): void {
+  state.stack.openPhases.put(toOpenPhaseId(owner), { ...owner, results: {}, outputs: {}, attempts: 0, retryAtMs: 0 });
+}
+
+export function forgetPostPhase({ state }: Dependencies, owner: PhaseOwner): void {
+  const id = toOpenPhaseId(owner);
+  if (state.stack.openPhases.get(id)) state.stack.openPhases.delete(id);
+}
+
+/** Notes what a run of an open phase has done, so that no action that succeeded is repeated. */
+export function recordPhaseProgress({ state }: Dependencies, result: HookResult): void {
+  const id = `${result.state.run.stack}/${result.state.run.phase}`;
+  const open = state.stack.openPhases.get(id);
+  if (!open) return;
+  // A run of the `always` actions alone succeeds even if some of them fail.
+  if (result.isSuccessful && open.attempts === 0) state.stack.openPhases.delete(id);
+  else state.stack.openPhases.put(id, withResults(open, result.state));
+}
+
+/** Lists the open phases that are due and that no request or restore will end. A running backup shows only by its lease. */
+export const listAbandonedPhases = (deps: Dependencies, only?: string): readonly OpenPhase[] =>
+  deps.state.stack.openPhases
+    .list(only === undefined ? '' : `${only}/`)
+    .filter(
+      ({ stack, request, retryAtMs }) =>
+        retryAtMs <= deps.clock.nowMs() &&
+        (request === undefined || deps.state.request.intents.get(request) === null) &&
+        findBlocker(deps, 'hooks', { stack }) === null,
+    );
