@@ -41,6 +41,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['storage'],
   ['images'],
   ['runtime'],
+  ['databases'],
   ['hooks'],
   ['takeover'],
   ['reconcile'],

@@ -332,6 +332,18 @@ export const FAULTS = {
     retry: 'manual',
     help: 'check what `windlass backups coverage` lists for the stack, and take a new backup',
   },
+  DUMP_FAILED: {
+    retry: 'retry',
+    help: "run `windlass backup STACK` to see the tool's output, and check `databases` and `backup` in stack.yaml",
+  },
+  REPLAY_FAILED: {
+    retry: 'manual',
+    help: "the live data is unchanged; run `windlass drill STACK` to see the tool's output",
+  },
+  ROWS_DIFFER: {
+    retry: 'manual',
+    help: 'the live data is unchanged; run `windlass drill STACK` or `windlass rehearse STACK` to see the tables',
+  },
   PAYLOAD_MISSING: {
     retry: 'manual',
     help: 'the volume or folder to back up does not exist; correct its name, or deploy the stack first',

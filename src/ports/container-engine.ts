@@ -1,5 +1,6 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
+import type { Writable } from 'node:stream';
 import type { Endpoint } from '../core/render/endpoint.ts';
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
@@ -91,6 +92,18 @@ export interface ContainerUsage {
   readonly memoryLimitBytes: number | null;
 }
 
+export interface ExecInput {
+  readonly command: readonly string[];
+  readonly user?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  /** If it throws, the command is killed before it sees an end of its input, and `exec` throws the same error. */
+  readonly stdin?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /** Receives the bytes of standard output in place of `onLine`, at its own pace. It is not ended. */
+  readonly stdout?: Writable;
+  readonly signal: AbortSignal;
+  readonly onLine: (line: LogLine) => void;
+}
+
 export interface RunResult {
   readonly exitCode: number;
   readonly timedOut: boolean;
@@ -179,16 +192,7 @@ export interface ContainerEngine {
   ): Promise<void>;
 
   logs(id: string, options: LogOptions): AsyncIterable<LogLine>;
-  exec(
-    id: string,
-    input: {
-      readonly command: readonly string[];
-      readonly user?: string;
-      readonly environment?: Readonly<Record<string, string>>;
-      readonly signal: AbortSignal;
-      readonly onLine: (line: LogLine) => void;
-    },
-  ): Promise<RunResult>;
+  exec(id: string, input: ExecInput): Promise<RunResult>;
   /**
    * Terminates the container's processes that have `mark` (`NAME=value`) in their environment, and their children, and
    * checks that they exited.

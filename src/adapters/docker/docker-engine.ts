@@ -11,6 +11,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type {
   ContainerEngine,
   EngineInfo,
+  ExecInput,
   LogLine,
   LogOptions,
   ResolveInput,
@@ -38,7 +39,7 @@ import { readFile, readSettings } from './container-settings.ts';
 import { readUsage } from './container-usage.ts';
 import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
-import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
+import { execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
 import { digestImageContent, listImageVolumes, loadImage, removeImage, saveImage, tagImage } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';

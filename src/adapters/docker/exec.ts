@@ -1,9 +1,12 @@
 // Runs a command in a running container and kills it, with its children, when the caller aborts.
+
+import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
+import type { Readable, Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { LogLine, RunResult } from '../../ports/container-engine.ts';
+import type { ExecInput, RunResult } from '../../ports/container-engine.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 import type { ApiClient } from './api/client.ts';
 import { FrameReader } from './api/log-stream.ts';
 
@@ -21,14 +24,6 @@ for d in /proc/[0-9]*; do
   if grep -q "$1" "$d/environ" 2>/dev/null; then kill -"$2" "\${d#/proc/}" 2>/dev/null; n=1; fi
 done
 exit $n`;
-
-export interface ExecInput {
-  readonly command: readonly string[];
-  readonly user?: string;
-  readonly environment?: Readonly<Record<string, string>>;
-  readonly signal: AbortSignal;
-  readonly onLine: (line: LogLine) => void;
-}
 
 interface ExecState {
   readonly Running: boolean;
@@ -51,9 +46,13 @@ export async function execInContainer(
     user: input.user ?? '',
     environment: [...environment, marker],
     privileged: false,
+    hasInput: input.stdin !== undefined,
   });
   if (input.signal.aborted) return { exitCode: -1, timedOut: true };
-  const opening = startExec(client, execId);
+  const socket = input.stdin && client.hijack(buildStartRequest(execId));
+  const opening = socket ?? startExec(client, execId);
+  const inputFailure = new AbortController();
+  const signal = AbortSignal.any([input.signal, inputFailure.signal]);
   let killed: Promise<void> | null = null;
   const stopReading = new AbortController();
   const onAbort = () => {
@@ -67,20 +66,26 @@ export async function execInContainer(
     killing.catch(() => {});
     killed = killing;
   };
-  input.signal.addEventListener('abort', onAbort, { once: true });
+  signal.addEventListener('abort', onAbort, { once: true });
+  socket?.then(
+    (open) => writeInput(open, input.stdin ?? []).catch((error: unknown) => inputFailure.abort(error)),
+    () => {},
+  );
   try {
-    await readOutput(await opening, input.onLine, stopReading.signal);
+    await readOutput(await opening, input, stopReading.signal, signal);
   } catch (error) {
     const code = getStartFailureCode(error);
     if (code !== null) {
       input.onLine({ stream: 'stderr', text: (error as Fault).message });
       return { exitCode: code, timedOut: false };
     }
-    if (killed === null) throw error;
+    // A command that exits before it has read its input resets the connection. Its exit code says more than that.
+    if (killed === null && !(socket && (await waitForExit(client, clock, execId)).ExitCode)) throw error;
   } finally {
-    input.signal.removeEventListener('abort', onAbort);
+    signal.removeEventListener('abort', onAbort);
   }
   if (killed !== null) await (killed as Promise<void>);
+  inputFailure.signal.throwIfAborted();
   const state = await waitForExit(client, clock, execId);
   return { exitCode: state.ExitCode ?? -1, timedOut: killed !== null };
 }
@@ -93,12 +98,14 @@ async function createExec(
     readonly user: string;
     readonly environment: readonly string[];
     readonly privileged: boolean;
+    readonly hasInput?: boolean;
   },
 ): Promise<string> {
   const { Id } = await client.json<{ Id: string }>({
     method: 'POST',
     path: `/containers/${encodeURIComponent(id)}/exec`,
     body: {
+      ...(input.hasInput && { AttachStdin: true }),
       AttachStdout: true,
       AttachStderr: true,
       Tty: false,
@@ -111,17 +118,34 @@ async function createExec(
   return Id;
 }
 
-function startExec(client: ApiClient, execId: string): Promise<IncomingMessage> {
-  return client.stream({ method: 'POST', path: `/exec/${execId}/start`, body: { Detach: false, Tty: false } });
+const buildStartRequest = (execId: string) =>
+  ({ method: 'POST', path: `/exec/${execId}/start`, body: { Detach: false, Tty: false } }) as const;
+
+const startExec = (client: ApiClient, execId: string): Promise<Readable> => client.stream(buildStartRequest(execId));
+
+/** Throws only the errors of `input`. Those of the connection reach its reader. */
+async function writeInput(socket: Writable, input: NonNullable<ExecInput['stdin']>): Promise<void> {
+  for await (const chunk of input) if (await new Promise((resolve) => socket.write(chunk, resolve))) return;
+  socket.end();
 }
 
-async function readOutput(body: IncomingMessage, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<void> {
-  const reader = new FrameReader();
+/** After `discard`, the output is read and dropped, because the engine ends no exec whose output is pending. */
+async function readOutput(
+  body: Readable,
+  { onLine, stdout }: Pick<ExecInput, 'onLine' | 'stdout'>,
+  signal: AbortSignal,
+  discard = signal,
+): Promise<void> {
+  const reader = new FrameReader(stdout && ((bytes) => discard.aborted || stdout.write(bytes)));
   const onAbort = () => body.destroy();
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();
   try {
-    for await (const chunk of body as AsyncIterable<Buffer>) for (const line of reader.push(chunk)) onLine(line);
+    for await (const chunk of body as AsyncIterable<Buffer>) {
+      for (const line of reader.push(chunk)) onLine(line);
+      collectBuffers(chunk.length);
+      if (stdout?.writableNeedDrain) await once(stdout, 'drain', { signal: discard }).catch(() => {});
+    }
   } catch (error) {
     if (!signal.aborted)
       throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine during an exec', {
@@ -195,7 +219,7 @@ async function signalMarked(
   if (execId === null) return true;
   const code = await startExec(client, execId).then(
     async (body) => {
-      await readOutput(body, () => {}, AbortSignal.timeout(SIGNAL_TIMEOUT_MS));
+      await readOutput(body, { onLine() {} }, AbortSignal.timeout(SIGNAL_TIMEOUT_MS));
       return (await waitForExit(client, clock, execId)).ExitCode;
     },
     (error: unknown) => getStartFailureCode(error),

@@ -4,6 +4,7 @@ import type { Listing, TreeEntry } from '../state/listing.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { BackupConfig } from './kinds/backup.ts';
 import type { Job } from './kinds/job.ts';
+import type { Stack } from './kinds/stack.ts';
 import type { Extension } from './load/compose/scan.ts';
 
 /** A document's text, or why there is none. */
@@ -121,6 +122,8 @@ export interface LoadedStack {
   /** The validated jobs that hooks can run, by name. */
   readonly jobs: Readonly<Record<string, Job>>;
   readonly backup: BackupConfig | null;
+  /** Those of the Stack document. `listDatabases` adds the app's. */
+  readonly databases?: Stack['databases'];
   /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */
   readonly extensions: Readonly<Record<string, Extension>>;
   readonly warnings: readonly Diagnostic[];

@@ -81,6 +81,8 @@ export interface ApiClient {
   json<T>(request: ApiRequest): Promise<T>;
   /** Streams the response on its own connection, without a size limit. Destroy it or abort `signal` to stop. */
   stream(request: ApiRequest): Promise<http.IncomingMessage>;
+  /** Like `stream`, but returns the connection itself, which then carries data in both directions. */
+  hijack(request: ApiRequest): Promise<Socket>;
   close(): void;
 }
 
@@ -97,6 +99,8 @@ export function openApiClient(
   const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets };
   const agent = new module.Agent(agentOptions);
   const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
+  // An agent forgets a connection once it is upgraded.
+  const hijacked = new Set<Socket>();
   // The certificates are read on first use, so that commands that need no engine work without them.
   let tls: TlsOptions | null = null;
   let engineVersion: string | null = null;
@@ -107,6 +111,7 @@ export function openApiClient(
   function closeSockets(): void {
     agent.destroy();
     streamAgent.destroy();
+    for (const socket of hijacked) socket.destroy();
   }
 
   function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
@@ -168,6 +173,12 @@ export function openApiClient(
       new Promise((resolve) => {
         const outgoing = module.request(options);
         outgoing.once('response', (head) => resolve({ head }));
+        outgoing.once('upgrade', (head, socket, received) => {
+          hijacked.add(socket);
+          socket.on('error', () => {}).once('close', () => hijacked.delete(socket));
+          if (received.length > 0) socket.unshift(received);
+          resolve({ head });
+        });
         outgoing.on('error', (error) => resolve({ error, stale: outgoing.reusedSocket }));
         if (!request.upload) outgoing.end(payload);
         else {
@@ -238,6 +249,22 @@ export function openApiClient(
     return negotiation;
   }
 
+  async function stream(request: ApiRequest): Promise<http.IncomingMessage> {
+    const deadline = new AbortController();
+    const timer = setTimeout(() => deadline.abort(), request.deadlineMs ?? limits.deadlineMs);
+    const signal = request.signal ? AbortSignal.any([request.signal, deadline.signal]) : deadline.signal;
+    try {
+      signal.throwIfAborted();
+      const response = await startRequest(request, signal, streamAgent);
+      await checkStatus(response, request);
+      return response;
+    } catch (error) {
+      throw toRequestFault(error, request, deadline.signal);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
   return {
     host,
     version,
@@ -245,20 +272,12 @@ export function openApiClient(
     async json<T>(request: ApiRequest): Promise<T> {
       return parseJson<T>((await send(request)).body, request.path);
     },
-    async stream(request) {
-      const deadline = new AbortController();
-      const timer = setTimeout(() => deadline.abort(), request.deadlineMs ?? limits.deadlineMs);
-      const signal = request.signal ? AbortSignal.any([request.signal, deadline.signal]) : deadline.signal;
-      try {
-        signal.throwIfAborted();
-        const response = await startRequest(request, signal, streamAgent);
-        await checkStatus(response, request);
-        return response;
-      } catch (error) {
-        throw toRequestFault(error, request, deadline.signal);
-      } finally {
-        clearTimeout(timer);
-      }
+    stream,
+    async hijack(request) {
+      const response = await stream({ ...request, headers: { connection: 'Upgrade', upgrade: 'tcp' }, accept: [101] });
+      if (response.statusCode === 101) return response.socket;
+      response.destroy();
+      throw new Fault('ENGINE_REFUSED', `${describeEngine(host)} or its proxy does not pass input to a command`);
     },
     close() {
       unsubscribe?.();

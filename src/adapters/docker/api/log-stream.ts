@@ -56,6 +56,12 @@ export class FrameReader {
   #header = Buffer.alloc(0);
   #stream: LogLine['stream'] = 'stdout';
   #remainingBytes = 0;
+  readonly #onStdout: ((bytes: Buffer) => void) | undefined;
+
+  /** With `onStdout`, only standard error is split into lines. */
+  constructor(onStdout?: (bytes: Buffer) => void) {
+    this.#onStdout = onStdout;
+  }
 
   push(chunk: Buffer): LogLine[] {
     const lines: LogLine[] = [];
@@ -65,7 +71,9 @@ export class FrameReader {
         const part = rest.subarray(0, this.#remainingBytes);
         this.#remainingBytes -= part.length;
         rest = rest.subarray(part.length);
-        for (const { text } of this.#splitters[this.#stream].push(part)) lines.push({ stream: this.#stream, text });
+        if (this.#onStdout && this.#stream === 'stdout') this.#onStdout(part);
+        else
+          for (const { text } of this.#splitters[this.#stream].push(part)) lines.push({ stream: this.#stream, text });
         continue;
       }
       const missing = 8 - this.#header.length;

@@ -4,7 +4,7 @@ import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { documentHeader, Name, strict } from './common.ts';
-import { BackupSettings, type QUIESCE } from './stack.ts';
+import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
 
@@ -16,6 +16,7 @@ export const Backup = Type.Object(
     description: Type.Optional(Type.String()),
     dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
     restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
+    databases: Type.Optional(Databases),
     'x-windlass-restore': Type.Optional(
       Type.Object(
         {

@@ -1,5 +1,7 @@
 // The schema of stack.yaml, which instantiates an app or configures a plain Compose project.
+
 import { type Static, Type } from 'typebox';
+import { DATABASE_KINDS } from '../../databases/recipe.ts';
 import { Version } from './app.ts';
 import {
   Cron,
@@ -115,6 +117,12 @@ export const HostPath = Type.String({
   maxLength: 1000,
   description: 'an absolute path other than `/`, without wildcards, `.` or `..`',
 });
+
+export const Databases = mapOf(
+  Service,
+  oneOf(DATABASE_KINDS, { description: '`postgres`, `mariadb` or `mysql`' }),
+  'a map of services to their kind of database server; backups dump them while they run',
+);
 
 export const BackupSettings = Type.Object(
   {
@@ -242,6 +250,7 @@ export const Stack = Type.Object(
         { ...strict, description: 'a map with `reason` and an optional end time in `until`' },
       ),
     ),
+    databases: Type.Optional(Databases),
     backup: Type.Optional(BackupSettings),
     hooks: Type.Optional(Hooks),
   },

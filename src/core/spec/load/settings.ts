@@ -38,6 +38,7 @@ export type StackSettings = Pick<
   | 'timeoutMs'
   | 'windows'
   | 'backup'
+  | 'databases'
 >;
 
 /** The settings that do not depend on the node or on other stacks. */
@@ -73,6 +74,7 @@ export function resolveSettings(
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
     windows: (setting('windows') ?? []).map(parseWindow),
     backup: doc?.backup ?? null,
+    ...(doc?.databases && { databases: doc.databases }),
   };
 }
 

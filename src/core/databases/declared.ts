@@ -1,0 +1,9 @@
+// Lists the databases that a stack or its app declares.
+import { readAppBackup } from '../render/app/render-app.ts';
+import type { LoadedStack } from '../spec/loaded.ts';
+import type { Database } from './recipe.ts';
+
+export function listDatabases({ layout, databases }: Pick<LoadedStack, 'layout' | 'databases'>): readonly Database[] {
+  const ofApp = layout.kind === 'app' ? readAppBackup(layout.app)?.value?.databases : undefined;
+  return Object.entries({ ...ofApp, ...databases }).map(([service, kind]) => ({ service, kind }));
+}

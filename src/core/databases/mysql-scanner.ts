@@ -1,0 +1,63 @@
+// Counts the rows in the output of `mariadb-dump` and `mysqldump`.
+import { SqlScanner } from './sql-scanner.ts';
+
+const NAME = '`((?:[^`]|``)+)`';
+const USE = new RegExp(`^USE ${NAME};$`);
+const CREATE_TABLE = new RegExp(`^CREATE TABLE (?:IF NOT EXISTS )?${NAME} \\(`);
+const INSERT = new RegExp(`^INSERT +(?:IGNORE )?INTO ${NAME} (?:\\((?:\`[^\`]*\`|[^\`)])*\\) )?VALUES`);
+const QUOTE = 0x27;
+const OPENING_PARENTHESIS = 0x28;
+const SEMICOLON = 0x3b;
+const BACKSLASH = 0x5c;
+
+export class MysqlScanner extends SqlScanner {
+  #database = '';
+  #table = '';
+  #rows = 0;
+  /** The body of a trigger, routine or event has statements that are not the dump's. */
+  #isInRoutine = false;
+  #isInString = false;
+  /** Set if the last chunk ended with the backslash of an escape sequence. */
+  #isEscaped = false;
+
+  #qualify(table = ''): string {
+    return `${this.#database}.${table}`.replaceAll('``', '`');
+  }
+
+  protected readLine(line: string): void {
+    if (/^DELIMITER ;+$/.test(line)) this.#isInRoutine = line !== 'DELIMITER ;';
+    if (this.#isInRoutine) return;
+    this.#database = USE.exec(line)?.[1] ?? this.#database;
+    const created = CREATE_TABLE.exec(line);
+    if (created) this.addRows(this.#qualify(created[1]), 0);
+  }
+
+  protected override findRows(line: string): number {
+    const insert = this.#isInRoutine ? null : INSERT.exec(line);
+    if (!insert) return -1;
+    this.#table = this.#qualify(insert[1]);
+    this.#rows = 0;
+    return insert[0].length;
+  }
+
+  /** Values are literals, so each parenthesis outside a string opens a row. */
+  protected readRows(chunk: Buffer, start: number): number {
+    let isInString = this.#isInString;
+    let offset = this.#isEscaped ? start + 1 : start;
+    for (const { length } = chunk; offset < length; offset++) {
+      const byte = chunk[offset];
+      if (byte === QUOTE) isInString = !isInString;
+      else if (isInString) {
+        if (byte === BACKSLASH) offset++;
+      } else if (byte === OPENING_PARENTHESIS) this.#rows++;
+      else if (byte === SEMICOLON) {
+        this.addRows(this.#table, this.#rows);
+        this.isInRows = false;
+        break;
+      }
+    }
+    this.#isInString = isInString;
+    this.#isEscaped = offset > chunk.length;
+    return offset;
+  }
+}

@@ -1,0 +1,116 @@
+// The recipes for the official images of MariaDB and MySQL.
+import { MysqlScanner } from './mysql-scanner.ts';
+import type { Recipe } from './recipe.ts';
+
+// MariaDB 11 has only the new names of the tools, and early versions of 10 only the old ones.
+const prelude = `
+client=$(command -v mariadb || command -v mysql) && dumper=$(command -v mariadb-dump || command -v mysqldump) ||
+  { echo 'the image has neither mariadb-dump nor mysqldump' >&2; exit 127; }
+MYSQL_PWD=$(setting MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
+export MYSQL_PWD
+unset MYSQL_HOST MARIADB_HOST
+user=$(setting MARIADB_USER MYSQL_USER)
+user_password=$(setting MARIADB_PASSWORD MYSQL_PASSWORD)
+connection='--user=root --host=localhost --default-character-set=utf8mb4 --max-allowed-packet=1G'
+sql() { "$client" $connection --batch --raw --skip-column-names "$@"; }
+supports() { "$1" --help | grep -e "$2" >/dev/null; }
+quote() { printf "CONCAT(_utf8mb4 x'60', REPLACE(%s, _utf8mb4 x'60', _utf8mb4 x'6060'), _utf8mb4 x'60')" "$1"; }
+system="('mysql', 'sys', 'information_schema', 'performance_schema')"
+own_databases="information_schema.schemata WHERE schema_name NOT IN $system AND schema_name NOT LIKE '#mysql50#%'"
+own_tables="information_schema.tables WHERE table_schema NOT IN $system AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')"
+is_ready() {
+  is_local=$(sql -e 'SELECT @@skip_networking + 0') &&
+    { [ "$is_local" = 0 ] || grep -q -e '^mariadbd$' -e '^mysqld$' /proc/1/comm; }
+}
+`;
+
+const inspect = `
+[ -z "$(setting MARIADB_RANDOM_ROOT_PASSWORD MYSQL_RANDOM_ROOT_PASSWORD)" ] ||
+  obstacle 'the root password is random, so there is no superuser access'
+[ -n "$MYSQL_PWD$(setting MARIADB_ALLOW_EMPTY_ROOT_PASSWORD MYSQL_ALLOW_EMPTY_PASSWORD)" ] ||
+  obstacle 'the container has no root password, so there is no superuser access'
+answer=$(sql -e "SELECT CONCAT('rights ', Super_priv, Select_priv) FROM mysql.user WHERE CONCAT(User, '@', Host) = CURRENT_USER()" 2>&1) || :
+case $answer in
+  *'rights YY'*) ;;
+  *'ERROR 20'*) obstacle 'the server does not accept connections' ;;
+  *) obstacle "the container's root password gives no superuser access" ;;
+esac
+is_ready || obstacle 'the server is still being initialized'
+[ -z "$(sql -e 'SHOW REPLICA STATUS' 2>/dev/null)" ] || obstacle 'it is a replica'
+sql -e "SELECT 'version', SUBSTRING_INDEX(VERSION(), '-', 1);
+SELECT 'directory', @@datadir;
+SELECT 'bytes', COALESCE(SUM(data_length + index_length), 0) FROM $own_tables;
+SELECT 'obstacle InnoDB has files outside the data directory' FROM (
+  SELECT @@innodb_data_home_dir AS folder UNION SELECT @@innodb_log_group_home_dir UNION SELECT @@innodb_undo_directory
+) folders WHERE folder LIKE '/%' AND LOCATE(@@datadir, CONCAT(folder, '/')) <> 1;
+SELECT DISTINCT CONCAT('obstacle a dump with the storage engine ', engine, ' cannot be replayed') FROM $own_tables
+  AND engine NOT IN ('InnoDB', 'MyISAM', 'Aria', 'MEMORY', 'CSV')"
+supports "$dumper" --dump-history ||
+  sql -e "SELECT DISTINCT 'obstacle this version cannot dump the history of tables' FROM $own_tables AND table_type <> 'BASE TABLE'"
+if sql --host=127.0.0.1 -e 'DO 1' 2>/dev/null; then echo 'login root'; fi
+if [ -n "$user" ] && (MYSQL_PWD=$user_password; sql --user="$user" -e 'DO 1' 2>/dev/null); then echo 'login user'; fi
+`;
+
+const tables = String.raw`
+hex="HEX(CONCAT(table_schema, '.', table_name))"
+if [ "$*" != count ]; then sql -e "SELECT $hex, $hex, 0 FROM $own_tables"; exit; fi
+queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM ', $(quote table_schema), '.',
+  $(quote table_name), IF(table_type = 'BASE TABLE', ';', ' FOR SYSTEM_TIME ALL;')) FROM $own_tables")
+printf '%s\n' "$queries" | sql
+`;
+
+// Of the system tables only rows are dumped, because a newer server has its own definitions. The image's own accounts
+// stay as it creates them, because the health check and the replay log in with them. A snapshot covers only InnoDB, so
+// any other table needs a lock.
+const dump = String.raw`
+options="$connection --hex-blob --quote-names --no-tablespaces"
+if supports "$dumper" --set-gtid-purged; then options="$options --set-gtid-purged=OFF"; fi
+dump_system_rows() {
+  found=$(sql -e "SELECT table_name FROM information_schema.tables
+    WHERE table_schema = 'mysql' AND table_type = 'BASE TABLE' AND FIND_IN_SET(table_name, '$1')")
+  for table in $found; do echo "DELETE FROM $table WHERE $2;"; done
+  "$dumper" $options --no-create-info --skip-triggers --skip-lock-tables --skip-add-locks --skip-disable-keys \
+    --complete-insert --replace --where="$2" mysql $found
+}
+echo 'USE mysql;'
+dump_system_rows global_priv,user,global_grants "NOT (User IN ($image_accounts) OR User = 'root' AND Host = 'localhost')"
+dump_system_rows db,tables_priv,columns_priv,procs_priv,proxies_priv,roles_mapping,role_edges,default_roles,servers,plugin,func,component TRUE
+echo 'FLUSH PRIVILEGES;'
+unsafe=$(sql -e "SELECT COUNT(*) FROM $own_tables AND engine NOT IN ('InnoDB', 'MEMORY')")
+if [ "$unsafe" = 0 ]; then options="$options --single-transaction"; else options="$options --lock-all-tables"; fi
+if supports "$dumper" --dump-history; then options="$options --dump-history"; fi
+databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
+[ -z "$databases" ] || printf '%s\n' "$databases" | {
+  while IFS= read -r database; do set -- "$@" "$database"; done
+  "$dumper" $options --routines --events --databases -- "$@"
+}
+`;
+
+// Events would change rows before they are counted, and binary values are twice as long in a dump. Both settings end
+// with this run of the server. A failed statement is not printed, because it may hold data or a password.
+const replay = String.raw`
+sql -e 'SET GLOBAL event_scheduler = OFF' 2>/dev/null || :
+sql -e 'SET GLOBAL max_allowed_packet = 1073741824, GLOBAL log_bin_trust_function_creators = 1'
+drops=$(sql -e "SELECT CONCAT('DROP DATABASE ', $(quote schema_name), ';') FROM $own_databases")
+if supports "$client" --print-query-on-error; then connection="$connection --skip-print-query-on-error"; fi
+{ printf '%s\n' 'SET sql_log_bin = 0, foreign_key_checks = 0;' "$drops"; cat; } | sql --binary-mode --comments >/dev/null
+escape() { printf %s "$1" | sed "s/'/''/g"; }
+set_password() {
+  printf "SET sql_mode = 'NO_BACKSLASH_ESCAPES';\nALTER USER IF EXISTS '%s'@'%%' IDENTIFIED BY '%s';\n" \
+    "$(escape "$1")" "$(escape "$2")" | sql --binary-mode
+}
+for login; do
+  if [ "$login" = root ]; then set_password root "$MYSQL_PWD"; else set_password "$user" "$user_password"; fi
+done
+`;
+
+const createRecipe = (imageAccounts: string, settingsFiles: string): Recipe => ({
+  findDataDirectory: () => '/var/lib/mysql',
+  settingsFiles,
+  prelude: `${prelude}image_accounts="${imageAccounts}"`,
+  scripts: { ready: 'is_ready', inspect, tables, dump, replay },
+  createScanner: () => new MysqlScanner(),
+});
+
+export const MARIADB = createRecipe("'healthcheck', 'mariadb.sys'", 'my.cnf .my.cnf *.pem');
+export const MYSQL = createRecipe("'mysql.sys', 'mysql.session', 'mysql.infoschema'", 'mysqld-auto.cnf *.pem');

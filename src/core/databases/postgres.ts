@@ -1,0 +1,121 @@
+// The recipe for PostgreSQL's official image, and for images that are built on it.
+import { PostgresScanner } from './postgres-scanner.ts';
+import type { Recipe } from './recipe.ts';
+
+// The server's own file has the port and the socket, wherever they were configured. The tools run as the owner of the
+// data, which `peer` authentication needs, and whose ID differs between Debian and Alpine.
+const prelude = String.raw`
+PGUSER=$(setting POSTGRES_USER)
+[ -n "$PGUSER" ] || PGUSER=postgres
+PGPASSWORD=$(setting POSTGRES_PASSWORD PGPASSWORD)
+unset PGHOST PGHOSTADDR PGSERVICE PGCLIENTENCODING
+export PGUSER PGPASSWORD PGDATABASE=postgres PGAPPNAME=windlass PGCONNECT_TIMEOUT=30
+export PGOPTIONS='-c statement_timeout=0 -c client_min_messages=error -c log_statement=none'
+pid= as_owner= pid_file=$(setting PGDATA)/postmaster.pid
+if [ -r "$pid_file" ]; then
+  { read -r pid; read -r _; read -r _; read -r PGPORT; read -r PGHOST; } <"$pid_file" || :
+  export PGPORT PGHOST
+  if [ "$(id -u)" = 0 ] && gosu postgres id >/dev/null 2>&1; then as_owner='gosu postgres'; fi
+fi
+sql() { $as_owner psql -qXtAw -F ' ' -v ON_ERROR_STOP=1 -v VERBOSITY=terse "$@"; }
+in_each_database() {
+  oids=$(sql -c 'SELECT oid FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> $$template0$$')
+  for oid in $oids; do
+    database=$(sql -c "SELECT datname FROM pg_database WHERE oid = $oid")
+    [ -z "$database" ] || printf '%s\n' "$1" | (export PGDATABASE="$database"; sql)
+  done
+}
+is_ready() {
+  addresses=$(sql -c 'SHOW listen_addresses') && { [ -n "$addresses" ] || [ "$pid" = 1 ]; }
+}
+`;
+
+// The image trusts local connections, so only a login at the container's own address tests the password.
+const inspect = `
+command -v pg_dumpall >/dev/null || { echo 'the image has no pg_dumpall' >&2; exit 127; }
+pg_isready -q -t 30 || obstacle 'the server does not accept connections'
+[ "$(sql -c 'SHOW is_superuser')" = on ] || obstacle 'POSTGRES_USER and POSTGRES_PASSWORD give no superuser access'
+is_ready || obstacle 'the server is still being initialized'
+[ -n "$(setting POSTGRES_PASSWORD)" ] || [ "$(setting POSTGRES_HOST_AUTH_METHOD)" = trust ] ||
+  obstacle 'without POSTGRES_PASSWORD, the image cannot initialize a server for the replay'
+directory=$(sql -c 'SHOW data_directory')
+[ ! -L "$directory/pg_wal" ] || obstacle 'its write-ahead log is outside the data directory'
+printf 'directory %s\\n' "$directory"
+sql <<'SQL'
+SELECT 'version', split_part(current_setting('server_version'), ' ', 1);
+SELECT 'bytes', sum(pg_database_size(oid)) FROM pg_database;
+SELECT 'obstacle it is older than PostgreSQL 11' WHERE current_setting('server_version_num')::int < 110000;
+SELECT 'obstacle it is a standby' WHERE pg_is_in_recovery();
+SELECT 'obstacle it has tablespaces' FROM pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global');
+SELECT 'obstacle one of its databases allows no connections' FROM pg_database WHERE NOT datallowconn AND datname <> 'template0';
+SQL
+in_each_database "SELECT 'obstacle a dump with the extension', extname, 'cannot be replayed' FROM pg_extension
+  WHERE extname IN ('timescaledb', 'citus', 'pglogical', 'pg_cron', 'age');"
+read -r host </proc/sys/kernel/hostname
+while read -r address names; do
+  case " $names " in *" $host "*)
+    if (export PGCONNECT_TIMEOUT=3; sql -h "$address" -c '' </dev/null 2>/dev/null); then echo 'login owner'; fi
+    break
+  esac
+done </etc/hosts
+`;
+
+// A partition counts as its root, because a replay may route its rows to another partition.
+const tables = String.raw`
+rows="'0'"
+[ "$*" != count ] || rows="format('count(*) FROM ONLY %s', c.oid::regclass)"
+in_each_database "SET search_path = pg_catalog;
+WITH RECURSIVE roots AS (
+  SELECT oid, oid AS root FROM pg_class WHERE relkind IN ('r', 'p') AND NOT relispartition
+  UNION ALL SELECT inhrelid, root FROM roots JOIN pg_inherits ON inhparent = roots.oid
+    JOIN pg_class c ON c.oid = inhrelid AND c.relispartition
+), names AS (
+  SELECT c.oid, encode(textsend(concat_ws('.', current_database(), nspname, relname)), 'hex') AS hex
+  FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+  WHERE relkind IN ('r', 'p') AND nspname !~ '^pg_' AND nspname <> 'information_schema'
+)
+SELECT format('SELECT %L, %L, %s', own.hex, CASE WHEN d.objid IS NULL THEN top.hex ELSE '-' END, $rows)
+FROM pg_class c JOIN roots ON roots.oid = c.oid JOIN names own ON own.oid = c.oid JOIN names top ON top.oid = root
+  LEFT JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e'
+WHERE c.relkind = 'r' \gexec"
+`;
+
+// Only with --clean does the dump have the owner, locale and settings of the databases `postgres` and `template1`.
+const dump = '$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000';
+
+// The loop edits the part of the dump that precedes the databases: the connected role can be neither dropped nor
+// created, and needs its password before the next connection.
+const replay = String.raw`
+PGOPTIONS="$PGOPTIONS -c synchronous_commit=off -c default_transaction_read_only=off"
+sql <<'SQL'
+SELECT format('ALTER DATABASE %I IS_TEMPLATE false', datname), format('DROP DATABASE %I', datname)
+FROM pg_database WHERE datname NOT IN ('postgres', 'template0', 'template1') \gexec
+SQL
+others="FROM pg_roles WHERE oid >= 16384 AND rolname <> current_user \gexec"
+in_each_database "SELECT format('REASSIGN OWNED BY %I TO CURRENT_USER', rolname), format('DROP OWNED BY %I', rolname) $others"
+printf '%s\n' "SELECT format('DROP ROLE %I', rolname) $others" | sql
+own=$(printf %s "$PGUSER" | sed 's/"/""/g')
+{
+  while IFS= read -r line; do
+    case $line in
+      'DROP ROLE IF EXISTS "'*'";' | "CREATE ROLE \"$own\";") ;;
+      '-- PostgreSQL database dump') break ;;
+      *) printf '%s\n' "$line" ;;
+    esac
+  done
+  if [ "$*" = owner ] && [ -n "$PGPASSWORD" ]; then
+    printf "ALTER ROLE CURRENT_USER PASSWORD '%s';\n" "$(printf %s "$PGPASSWORD" | sed "s/'/''/g")"
+  fi
+  cat
+} | sql -o /dev/null
+in_each_database 'ANALYZE;'
+sql -c CHECKPOINT
+`;
+
+export const POSTGRES: Recipe = {
+  findDataDirectory: (environment) => environment['PGDATA'] || '/var/lib/postgresql/data',
+  settingsFiles: '*.conf */*.conf *.crt */*.crt *.key */*.key *.pem */*.pem *.crl */*.crl',
+  prelude,
+  scripts: { ready: 'is_ready', inspect, tables, dump, replay },
+  createScanner: () => new PostgresScanner(),
+};

@@ -1,0 +1,6 @@
+// The recipe of each kind of database.
+import { MARIADB, MYSQL } from './mysql.ts';
+import { POSTGRES } from './postgres.ts';
+import type { DatabaseKind, Recipe } from './recipe.ts';
+
+export const RECIPES: Readonly<Record<DatabaseKind, Recipe>> = { postgres: POSTGRES, mariadb: MARIADB, mysql: MYSQL };

@@ -1,0 +1,258 @@
+// Runs a recipe in the container of a database server. Messages of faults are published, so the names of tables and the
+// output of tools go only into `data.output`.
+import { PassThrough } from 'node:stream';
+import { readAtMost } from '../../core/async/read-at-most.ts';
+import { type Database, DUMP_END, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
+import { RECIPES } from '../../core/databases/recipes.ts';
+import {
+  type CatalogTable,
+  describeRowDifferences,
+  matchCatalog,
+  parseCatalog,
+  sumRows,
+  type TableRows,
+} from '../../core/databases/tables.ts';
+import { Fault, type FaultCode } from '../../core/fault.ts';
+import { plural } from '../../core/plural.ts';
+import { formatDuration } from '../../core/spec/duration.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+export const START_TIMEOUT_MS = 30 * 60_000;
+const QUERY_TIMEOUT_MS = 10 * 60_000;
+const TRANSFER_TIMEOUT_MS = 24 * 60 * 60_000;
+const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
+const MAX_OUTPUT_LINES = 20;
+
+export interface ServerFacts {
+  readonly version: string;
+  readonly dataDirectory: string;
+  /** The server's estimate of its data on disk. */
+  readonly sizeBytes: number;
+  /** The accounts whose password is the one in the container's environment. */
+  readonly logins: readonly string[];
+}
+
+export interface SettingsFile {
+  /** Relative to the data directory. */
+  readonly path: string;
+  readonly base64: string;
+}
+
+interface Command {
+  readonly script: string;
+  readonly args?: readonly string[];
+  readonly stdin?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  readonly timeoutMs?: number;
+  readonly code: FaultCode;
+  /** Completes "cannot ... database NAME". */
+  readonly action: string;
+}
+
+const WRITE_SETTINGS = `
+cd "$1"
+umask 077
+owner=$(stat -c %u:%g .)
+while IFS=: read -r content path; do
+  if [ -f "./$path" ] && [ "$(base64 -w 0 <"./$path")" = "$content" ]; then continue; fi
+  case $path in */*) mkdir -p "./\${path%/*}"; chown "$owner" "./\${path%/*}" ;; esac
+  printf %s "$content" | base64 -d >"./$path"
+  [ "$(id -u)" != 0 ] || chown "$owner" "./$path"
+  echo changed
+done`;
+
+export class DatabaseServer {
+  readonly deps: Pick<Dependencies, 'engine' | 'clock'>;
+  readonly containerId: string;
+  readonly #service: string;
+  readonly #recipe: Recipe;
+  readonly #signal: AbortSignal;
+  #facts: ServerFacts | undefined;
+
+  constructor(deps: DatabaseServer['deps'], containerId: string, { service, kind }: Database, signal: AbortSignal) {
+    this.deps = deps;
+    this.containerId = containerId;
+    this.#service = service;
+    this.#recipe = RECIPES[kind];
+    this.#signal = signal;
+  }
+
+  /** An `obstacle` says why a dump could not bring this server back. */
+  async inspect(): Promise<{ readonly facts: ServerFacts } | { readonly obstacle: string }> {
+    const command = { script: this.#recipe.scripts.inspect, code: 'DUMP_FAILED', action: 'inspect' } as const;
+    const lines = (await this.#query(command)).split('\n');
+    const read = (key: string) => lines.flatMap((line) => (line.startsWith(key) ? line.slice(key.length + 1) : []));
+    const [[obstacle], [version], [directory]] = [read('obstacle'), read('version'), read('directory')];
+    if (obstacle !== undefined) return { obstacle };
+    if (!version || !directory?.startsWith('/')) throw this.#createFault(command, 'it names no data directory', lines);
+    const sizeBytes = Number(read('bytes')[0]) || 0;
+    this.#facts = { version, dataDirectory: directory.replace(/\/+$/, ''), sizeBytes, logins: read('login') };
+    return { facts: this.#facts };
+  }
+
+  /** Waits for the end of the image's initialization. Throws if the container stops. */
+  async waitUntilReady(): Promise<void> {
+    const { clock } = this.deps;
+    const untilMs = clock.nowMs() + START_TIMEOUT_MS;
+    for (let delayMs = 100; ; delayMs = Math.min(delayMs * 1.5, 1_000)) {
+      try {
+        await this.#query({ script: this.#recipe.scripts.ready, code: 'REPLAY_FAILED', action: 'connect to' });
+        return;
+      } catch (error) {
+        if (!(error instanceof Fault && error.data['exitCode'] !== undefined) || clock.nowMs() > untilMs) throw error;
+        if (error.data['exitCode'] === 127) throw error;
+      }
+      await clock.sleep(delayMs, this.#signal);
+    }
+  }
+
+  /** A stream that ends without an error is complete. Only then may `getTables` be called. */
+  dump(): { readonly stream: AsyncIterable<Uint8Array>; getTables(): readonly TableRows[] } {
+    let tables: readonly TableRows[] | undefined;
+    return {
+      stream: this.#streamDump((counted) => (tables = counted)),
+      getTables() {
+        if (!tables) throw new Error('the dump has not ended');
+        return tables;
+      },
+    };
+  }
+
+  async *#streamDump(onEnd: (tables: readonly TableRows[]) => void): AsyncGenerator<Buffer> {
+    const script = `${this.#recipe.scripts.dump}\necho '${DUMP_END}'`;
+    const command = { script, code: 'DUMP_FAILED', action: 'dump', timeoutMs: TRANSFER_TIMEOUT_MS } as const;
+    const listTables = () => this.#readCatalog({ code: 'DUMP_FAILED', action: 'list the tables of' });
+    const before = await listTables();
+    const scanner = this.#recipe.createScanner();
+    for await (const chunk of this.#stream(command)) {
+      scanner.push(chunk);
+      yield chunk;
+    }
+    const dumped = scanner.finish();
+    if (!dumped) throw this.#createFault(command, 'the dump was cut off');
+    // The catalog is read again only if it may have changed.
+    const isSame = before.length === dumped.size && before.every(({ name }) => dumped.has(name));
+    const { tables, missing } = matchCatalog(dumped, before, isSame ? before : await listTables());
+    if (missing.length > 0)
+      throw this.#createFault(command, `the dump lacks ${plural(missing.length, 'table')} of the server`, missing);
+    onEnd(tables);
+  }
+
+  /** Deletes everything that the server holds. The `logins` get this container's passwords instead of the dump's. */
+  async replay(dump: AsyncIterable<Uint8Array>, logins: readonly string[] = []): Promise<void> {
+    await this.#query({
+      script: this.#recipe.scripts.replay,
+      args: logins,
+      stdin: dump,
+      timeoutMs: TRANSFER_TIMEOUT_MS,
+      code: 'REPLAY_FAILED',
+      action: 'replay the dump of',
+    });
+  }
+
+  async countRows(): Promise<readonly TableRows[]> {
+    const command = { args: ['count'], code: 'REPLAY_FAILED', action: 'count the rows of' } as const;
+    return sumRows(await this.#readCatalog({ ...command, timeoutMs: TRANSFER_TIMEOUT_MS }));
+  }
+
+  async assertRows(dumped: readonly TableRows[]): Promise<void> {
+    const differences = describeRowDifferences(dumped, await this.countRows());
+    if (differences.length === 0) return;
+    const reason = `it differs from its dump in ${differences.length} of ${plural(dumped.length, 'table')}`;
+    throw this.#createFault({ code: 'ROWS_DIFFER', action: 'verify' }, reason, differences);
+  }
+
+  async readSettings(): Promise<readonly SettingsFile[]> {
+    const script = `cd "$1"
+for path in ${this.#recipe.settingsFiles}; do
+  if [ -f "./$path" ]; then content=$(base64 -w 0 <"./$path"); printf '%s:%s\\n' "$content" "$path"; fi
+done`;
+    const args = [await this.findDataDirectory()];
+    const output = await this.#query({ script, args, code: 'DUMP_FAILED', action: 'read the settings of' });
+    return [...output.matchAll(/^([^:\n]*):(.+)$/gm)].map(([, base64 = '', path = '']) => ({ path, base64 }));
+  }
+
+  /** Returns whether a file has changed. The server reads them when it starts. */
+  async writeSettings(files: readonly SettingsFile[]): Promise<boolean> {
+    const output = await this.#query({
+      script: WRITE_SETTINGS,
+      args: [await this.findDataDirectory()],
+      stdin: files.map(({ path, base64 }) => Buffer.from(`${base64}:${path}\n`)),
+      code: 'REPLAY_FAILED',
+      action: 'write the settings of',
+    });
+    return output !== '';
+  }
+
+  async findDataDirectory(): Promise<string> {
+    const found = this.#facts ? { facts: this.#facts } : await this.inspect();
+    if ('obstacle' in found) throw this.#createFault({ code: 'REPLAY_FAILED', action: 'use' }, found.obstacle);
+    return found.facts.dataDirectory;
+  }
+
+  async #readCatalog(command: Omit<Command, 'script'>): Promise<readonly CatalogTable[]> {
+    const tables = parseCatalog(await this.#query({ ...command, script: this.#recipe.scripts.tables }));
+    if (!tables) throw this.#createFault(command, 'its answer is malformed');
+    return tables;
+  }
+
+  /** The closing dot tells a complete answer from one that a lost connection has cut short. */
+  async #query(command: Command): Promise<string> {
+    const answer = await readAtMost(
+      this.#stream({ ...command, script: `(${command.script}\n)\nprintf .` }),
+      MAX_ANSWER_BYTES,
+    );
+    if (!answer) throw this.#createFault(command, `its answer is larger than ${MAX_ANSWER_BYTES} bytes`);
+    const text = answer.toString('utf8');
+    if (!/(?:^|\n)\.$/.test(text)) throw this.#createFault(command, 'its answer was cut off');
+    return text.slice(0, -1);
+  }
+
+  /** Leaving the iteration early kills the command. */
+  async *#stream(command: Command): AsyncGenerator<Buffer> {
+    const { script, args = [], stdin, timeoutMs = QUERY_TIMEOUT_MS } = command;
+    const stdout = new PassThrough({ objectMode: true });
+    const abandon = new AbortController();
+    const timer = setTimeout(() => abandon.abort(), timeoutMs).unref();
+    const errors: string[] = [];
+    const running = this.deps.engine
+      .exec(this.containerId, {
+        command: ['sh', '-euc', `${SHELL_FUNCTIONS}${this.#recipe.prelude}\n${script}`, 'windlass', ...args],
+        ...(stdin && { stdin }),
+        stdout,
+        signal: AbortSignal.any([this.#signal, abandon.signal]),
+        onLine({ text }) {
+          if (errors.push(text.slice(0, 500)) > MAX_OUTPUT_LINES) errors.shift();
+        },
+      })
+      .finally(() => stdout.end());
+    const ended = running.catch(() => {});
+    try {
+      yield* stdout;
+      const { exitCode, timedOut } = await running;
+      this.#signal.throwIfAborted();
+      if (timedOut) throw this.#createFault(command, `it took more than ${formatDuration(timeoutMs)}`, errors);
+      if (exitCode !== 0) {
+        const reason =
+          exitCode === 127
+            ? 'its image lacks a tool for this kind of database'
+            : `its tools exited with code ${exitCode}`;
+        throw this.#createFault(command, reason, errors, { exitCode });
+      }
+    } finally {
+      clearTimeout(timer);
+      abandon.abort();
+      await ended;
+    }
+  }
+
+  #createFault(
+    { code, action }: Pick<Command, 'code' | 'action'>,
+    reason: string,
+    output: readonly string[] = [],
+    data = {},
+  ): Fault {
+    return new Fault(code, `cannot ${action} database ${this.#service}: ${reason}`, {
+      data: { ...data, service: this.#service, output: output.slice(0, MAX_OUTPUT_LINES) },
+    });
+  }
+}
