@@ -1,5 +1,5 @@
 // `node scripts/pin-release.ts CHECKOUT FOLDER`: records what a built release stores and prints, for test/compat.
-// Needs root, the engine and the test images. Run it once per release; never rewrite an existing folder.
+// Needs root, the engine, the test images and restic. Run it once per release; never rewrite an existing folder.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,11 +9,14 @@ import { gzipSync } from 'node:zlib';
 import { SftpDouble } from '../test/adapters/archive/sftp/sftp-double.ts';
 import { startReceiver } from '../test/compat/receiver.ts';
 import { startHosts } from '../test/hosts/host-set.ts';
+import { startTestProvider } from '../test/server/test-provider.ts';
 import { computeDigests } from './pin-release/digests.ts';
 import {
   API_TOKEN,
   commit,
+  composeWithVolume,
   createInstallation,
+  ENVIRONMENT,
   exec,
   FLEET,
   git,
@@ -21,6 +24,7 @@ import {
   ROOT,
   removeStacks,
 } from './pin-release/installation.ts';
+import { signIn } from './pin-release/sign-ins.ts';
 
 if (process.argv.length !== 4) throw new Error('usage: pin-release.ts CHECKOUT FOLDER');
 const [checkout, target] = process.argv.slice(2).map((path) => resolve(path)) as [string, string];
@@ -30,8 +34,8 @@ const program = join(checkout, 'dist/main.js');
 type Archives = Readonly<Record<string, string>>;
 
 const windlass = (...args: string[]): Promise<string> => exec(ROOT, program, args);
-const writeNote = (text: string): Promise<string> =>
-  exec(ROOT, 'docker', ['exec', '-i', 'pin-shop-web-1', 'tee', '/data/note'], text);
+const writeNote = (stack: string, text: string): Promise<string> =>
+  exec(ROOT, 'docker', ['exec', '-i', `${stack}-web-1`, 'tee', '/data/note'], text);
 const pack = (name: string, folder: string, ...paths: string[]): Promise<string> =>
   exec(folder, 'tar', ['--numeric-owner', '-czf', join(target, name), ...paths]);
 
@@ -51,14 +55,21 @@ async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<vo
 async function deployAndBackUp(): Promise<Archives> {
   await windlass('apply', '--yes');
   await exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
-  await writeNote('archived');
+  for (const stack of ['pin-shop', 'pin-wiki', 'pin-photos']) await writeNote(stack, 'archived');
   const archives: Record<string, string> = {};
-  for (const stack of ['pin-shop', 'pin-cache', 'pin-edge@attic', 'pin-notes', 'pin-site'])
+  for (const stack of ['pin-shop', 'pin-cache', 'pin-edge@attic', 'pin-notes', 'pin-site', 'pin-wiki', 'pin-photos'])
     archives[stack] = await windlass('backup', stack);
   await windlass('backups', 'replicate');
   await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
-  await writeNote('damaged');
+  await writeNote('pin-shop', 'damaged');
   return archives;
+}
+
+/** Rehearses and deploys an update that leaves a volume with data behind. */
+async function renameVolume(): Promise<void> {
+  await commit({ 'stacks/pin-wiki/compose.yaml': composeWithVolume('pages') });
+  await windlass('rehearse', 'pin-wiki');
+  await windlass('apply', 'pin-wiki', '--yes');
 }
 
 /** Lets a controller deploy a stack, run a signed restore and announce another request. Then records its API. */
@@ -69,7 +80,7 @@ async function recordController(archives: Archives): Promise<void> {
   await request('restore', 'pin-shop', '--archive', archives['pin-shop']!, '--id', 'undo');
   await exec(FLEET, program, ['approve', 'undo', '--yes']);
   await request('purge', 'pin-cache', '--volumes', 'all', '--id', 'waiting', '--no-approve');
-  const controller = spawn(program, ['run'], { cwd: ROOT, stdio: ['ignore', 'inherit', 'pipe'] });
+  const controller = spawn(program, ['run'], { cwd: ROOT, env: ENVIRONMENT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
   let log = '';
   controller.stderr.on('data', (chunk) => (log += chunk)).pipe(process.stderr);
@@ -80,12 +91,14 @@ async function recordController(archives: Archives): Promise<void> {
     await exec(ROOT, 'git', ['clone', '-q', 'fleet', 'clone']);
     const readPublished = (): Promise<string> => exec(join(ROOT, 'clone'), program, ['requests', 'undo']);
     await waitFor('the status document', async () => (await readPublished()).includes('succeeded'));
+    const address = /listening on (http\S+)/.exec(log)![1]!;
+    writeJson('sign-ins.json', await signIn(address, provider));
     await waitFor('a quiet controller', async () => {
       const before = await windlass('get', '-o', 'json');
       await sleep(5_000);
       return before === (await windlass('get', '-o', 'json'));
     });
-    await recordApi(/listening on (http\S+)/.exec(log)![1]!, archives);
+    await recordApi(address, archives);
   } finally {
     controller.kill();
     await exited;
@@ -105,6 +118,8 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
     '/stacks/pin-edge@attic/hooks/graph?phase=post_install',
     '/stacks/pin-edge@attic/hook-runs',
     '/stacks/pin-shop/history',
+    '/stacks/pin-wiki',
+    '/stacks/pin-wiki/overview',
     '/stacks/missing',
     '/history?limit=3',
     '/events?stack=pin-shop',
@@ -132,6 +147,9 @@ async function recordCommands(archives: Archives): Promise<void> {
     'get-stack': ['get', 'pin-shop'],
     'get-node': ['get', 'pin-edge@attic'],
     'get-overlay': ['get', 'pin-notes'],
+    'get-left-behind': ['get', 'pin-wiki'],
+    'history-rehearsal': ['history', 'pin-wiki'],
+    sessions: ['sessions', 'list'],
     history: ['history'],
     events: ['events'],
     'backups-list': ['backups', 'list'],
@@ -139,6 +157,7 @@ async function recordCommands(archives: Archives): Promise<void> {
     'backups-show': ['backups', 'show', archives['pin-shop']!],
     'backups-show-overlay': ['backups', 'show', archives['pin-notes']!],
     'backups-show-packed': ['backups', 'show', archives['pin-site']!],
+    'backups-show-restic': ['backups', 'show', archives['pin-photos']!],
     requests: ['requests'],
     request: ['requests', 'undo'],
     'trust-status': ['trust', 'status'],
@@ -165,17 +184,20 @@ mkdirSync(target);
 cleanup.defer(removeStacks);
 const { hosts } = cleanup.adopt(await startHosts(['attic']), (set) => set.stop());
 const replica = cleanup.adopt(await SftpDouble.start(), (server) => server.stop());
+const provider = cleanup.adopt(await startTestProvider(), ({ close }) => void close());
 let isReceiverUp = false;
 const receiver = cleanup.adopt(await startReceiver(() => isReceiverUp), ({ stop }) => void stop());
 
-await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url });
+await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url, issuer: provider.issuer });
 const archives = await deployAndBackUp();
+await renameVolume();
+await windlass('recovery-kit', 'kit.age');
 await recordController(archives);
 await commit({ 'stacks/pin-new/compose.yaml': PLAIN_COMPOSE });
 await recordCommands(archives);
-cpSync(join(ROOT, 'windlass.yaml'), join(target, 'windlass.yaml'));
+for (const file of ['windlass.yaml', 'kit.age']) cpSync(join(ROOT, file), join(target, file));
 await git('bundle', 'create', '-q', join(target, 'fleet.bundle'), '--all');
-await pack('state.tar.gz', ROOT, 'state', 'overlay', 'api-token');
+await pack('state.tar.gz', ROOT, 'state', 'overlay', 'api-token', 'client-secret', 'restic', 'restic-password');
 await pack('encrypted-store.tar.gz', replica.pathOf(''), 'store');
 const restores = {
   'pin-shop': 'pin-shop',

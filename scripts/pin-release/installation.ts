@@ -5,7 +5,9 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { stringify } from 'yaml';
 import { type SftpDouble, USER } from '../../test/adapters/archive/sftp/sftp-double.ts';
+import { KIT_PASSPHRASE } from '../../test/compat/release.ts';
 import type { Host } from '../../test/hosts/host.ts';
+import { CLIENT } from '../../test/server/test-provider.ts';
 
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
 export const ROOT = '/tmp/windlass-pin';
@@ -14,16 +16,29 @@ export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
 
 const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
-const LOCAL_STACKS = ['pin-shop', 'pin-paused', 'pin-cache', 'pin-site', 'pin-notes'];
-/** With more files than this, an archive packs them and has a manifest of version 5. */
+const LOCAL_STACKS = ['pin-shop', 'pin-paused', 'pin-cache', 'pin-site', 'pin-notes', 'pin-wiki', 'pin-photos'];
+/** With more files than this, an archive packs them. */
 const MAX_UNPACKED_FILES = 256;
 
 export const PLAIN_COMPOSE = `services: { web: { ${SERVICE} } }\n`;
 const DATA_COMPOSE = `services:\n  web: { ${SERVICE}, volumes: ["./motd:/motd:ro", "data:/data"] }\nvolumes: { data: {} }\n`;
 
+export const composeWithVolume = (volume: string): string =>
+  `services: { web: { ${SERVICE}, volumes: ["${volume}:/data"] } }\nvolumes: { ${volume}: {} }\n`;
+
+/** A kit and the controller's backups would save this machine's proxy and CA variables. */
+export const ENVIRONMENT = { PATH: process.env['PATH'], HOME: ROOT, WINDLASS_KIT_PASSPHRASE: KIT_PASSPHRASE };
+
+interface Servers {
+  readonly node: Host;
+  readonly replica: SftpDouble;
+  readonly receiverUrl: string;
+  readonly issuer: string;
+}
+
 /** Asynchronous, because the replica and the receiver are served by this process. */
 export async function exec(cwd: string, file: string, args: readonly string[], input = ''): Promise<string> {
-  const running = promisify(execFile)(file, args, { cwd });
+  const running = promisify(execFile)(file, args, { cwd, env: ENVIRONMENT });
   running.child.stdin?.on('error', () => {}).end(input);
   return (await running).stdout.trim();
 }
@@ -55,8 +70,11 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-shop/compose.yaml': DATA_COMPOSE,
     'stacks/pin-shop/motd': 'hello\n',
     'stacks/pin-cache.yaml': `${STACK}app: redis\nvars: { image: "windlass-test/redis:7" }\n`,
-    'stacks/pin-edge/compose.yaml': DATA_COMPOSE,
-    'stacks/pin-edge/motd': 'hello from the attic\n',
+    'stacks/pin-wiki/compose.yaml': composeWithVolume('data'),
+    'stacks/pin-photos/compose.yaml': composeWithVolume('data'),
+    'stacks/pin-photos/stack.yaml': `${STACK}backup: { restic: [data] }\n`,
+    // With a relative mount on another node, the tests could not bootstrap into a folder of their own.
+    'stacks/pin-edge/compose.yaml': composeWithVolume('data'),
     'stacks/pin-edge/stack.yaml': `${STACK}node: attic\nhooks: { post_install: [{ sleep: 1s }] }\n`,
     'stacks/pin-notes/compose.yaml': `services: { web: { ${SERVICE}, env_file: app.env, volumes: ["./data:/data"] } }\n`,
     'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["./www:/www:ro"] } }\n`,
@@ -66,7 +84,7 @@ async function createFleet(key: string): Promise<void> {
 
 export async function createInstallation(
   program: string,
-  { node, replica, receiverUrl }: { readonly node: Host; readonly replica: SftpDouble; readonly receiverUrl: string },
+  { node, replica, receiverUrl, issuer }: Servers,
 ): Promise<void> {
   await exec(ROOT, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'admin', '-f', 'key']);
   await createFleet(join(ROOT, 'key.pub'));
@@ -80,6 +98,8 @@ export async function createInstallation(
     'overlay/stacks/pin-notes/app.env': 'TOKEN=not-in-git\n',
     'overlay/stacks/pin-notes/data/note': 'in the overlay\n',
     'api-token': API_TOKEN,
+    'client-secret': CLIENT.secret,
+    'restic-password': 'the password of the pinned repository',
     'replica-key': replica.clientKey,
     'windlass.yaml': stringify({
       apiVersion: 'windlass/v1',
@@ -89,9 +109,17 @@ export async function createInstallation(
       sources: [{ url: 'fleet', ref: 'main', status: {} }],
       reconcile: { settle: '1s' },
       nodes: { attic: { host, sshKeyFile: 'node-key', knownHostsFile: 'known_hosts' } },
-      archives: { replicas: [{ name: 'offsite', kind: 'sftp', url, ...login, encrypt: true }] },
+      archives: {
+        restic: { repository: join(ROOT, 'restic'), passwordFile: 'restic-password' },
+        replicas: [{ name: 'offsite', kind: 'sftp', url, ...login, encrypt: true }],
+      },
       notify: [{ name: 'hook', kind: 'webhook', url: receiverUrl }],
-      api: { listen: '127.0.0.1:0', tokenFile: 'api-token' },
+      api: {
+        listen: '127.0.0.1:0',
+        tokenFile: 'api-token',
+        publicUrl: 'http://127.0.0.1',
+        oidc: { issuer, clientId: CLIENT.id, clientSecretFile: 'client-secret', readOnly: { groups: ['readers'] } },
+      },
     }),
   });
   const trust = await exec(FLEET, program, ['trust', 'init', '--admin', `admin=${join(ROOT, 'key.pub')}`]);
@@ -101,7 +129,7 @@ export async function createInstallation(
 export async function removeStacks(): Promise<void> {
   const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
   for (const stack of LOCAL_STACKS) await docker('compose', '-p', stack, 'down', '--volumes', '--timeout', '1');
-  // The restore retained these volumes, and no container names them any more.
-  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-shop_data');
+  // The restore and the rename left these volumes, and no container names them any more.
+  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
 }

@@ -2,26 +2,34 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
-import { Installation, SECOND_RELEASE } from './release.ts';
+import { Installation, LATER_RELEASES } from './release.ts';
 
-it('extracts the data and a sealed file of release 1b478c4c', { timeout: 240_000 }, async () => {
-  await using installation = await Installation.unpack(SECOND_RELEASE);
-  const { id } = SECOND_RELEASE.readGolden('backups-show-overlay').output;
-  const files: { path: string; type: string; sizeBytes: number }[] = await installation.runJson(['backups', 'ls', id]);
-  const extract = async (path: string) => {
-    await installation.run([
+it.each(LATER_RELEASES)(
+  'extracts the data and a sealed file of release $name',
+  { timeout: 240_000 },
+  async (release) => {
+    await using installation = await Installation.unpack(release);
+    const { id } = release.readGolden('backups-show-overlay').output;
+    const files: { path: string; type: string; sizeBytes: number }[] = await installation.runJson([
       'backups',
-      'extract',
+      'ls',
       id,
-      path,
-      '--to',
-      installation.pathOf('rescued'),
-      '--store',
-      'offsite',
     ]);
-    return readFileSync(installation.pathOf(`rescued/${basename(path)}`));
-  };
-  const file = files.find(({ type }) => type === 'file')!;
-  expect(await extract(file.path)).toHaveLength(file.sizeBytes);
-  expect(String(await extract(files.find(({ type }) => type === 'sealed')!.path))).toBe('TOKEN=not-in-git\n');
-});
+    const extract = async (path: string) => {
+      await installation.run([
+        'backups',
+        'extract',
+        id,
+        path,
+        '--to',
+        installation.pathOf('rescued'),
+        '--store',
+        'offsite',
+      ]);
+      return readFileSync(installation.pathOf(`rescued/${basename(path)}`));
+    };
+    const file = files.find(({ type }) => type === 'file')!;
+    expect(await extract(file.path)).toHaveLength(file.sizeBytes);
+    expect(String(await extract(files.find(({ type }) => type === 'sealed')!.path))).toBe('TOKEN=not-in-git\n');
+  },
+);

@@ -13,7 +13,7 @@ import {
   type Restore,
   SECOND_FLEET,
 } from './digest-inputs.ts';
-import { FIRST_RELEASE, Installation, SECOND_RELEASE } from './release.ts';
+import { FIRST_RELEASE, Installation, LATER_RELEASES } from './release.ts';
 
 const CURRENT = {
   DirStore,
@@ -36,7 +36,11 @@ const firstRestores = Object.entries<string>(FIRST_RELEASE.readJson('digests.jso
 
 describe.each([
   { release: FIRST_RELEASE, fleet: FIRST_FLEET, restores: firstRestores },
-  { release: SECOND_RELEASE, fleet: SECOND_FLEET, restores: SECOND_RELEASE.readJson('digests.json').restores },
+  ...LATER_RELEASES.map((release) => ({
+    release,
+    fleet: SECOND_FLEET,
+    restores: release.readJson('digests.json').restores,
+  })),
 ])('release $release.name', ({ release, fleet, restores }) => {
   let installation: Installation;
   beforeAll(async () => {

@@ -49,7 +49,11 @@ export class Release {
 
 export const FIRST_RELEASE = new Release('0.1.0');
 export const SECOND_RELEASE = new Release('1b478c4c');
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE];
+export const THIRD_RELEASE = new Release('3e1ec3ae');
+/** These have nodes, an overlay, an encrypted replica, notifications and the API. */
+export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE];
+export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
+export const KIT_PASSPHRASE = 'the passphrase of the pinned kit';
 /** These goldens need Compose and an engine, so test/e2e compares them. */
 export const ENGINE_GOLDENS = ['validate', 'plan'];
 
@@ -94,6 +98,9 @@ export class Installation {
     // A test that opens the installation in its own process has another working directory.
     config.archives.replicas[0].sshKeyFile = this.pathOf('replica-key');
     config.api.tokenFile = this.pathOf('api-token');
+    if (config.api.oidc) config.api.oidc.clientSecretFile = this.pathOf('client-secret');
+    if (config.archives.restic)
+      config.archives.restic = { repository: this.pathOf('restic'), passwordFile: this.pathOf('restic-password') };
     config.sources[0].url = this.pathOf('fleet');
     Object.assign(config, { state: this.pathOf('state'), overlay: this.pathOf('overlay') });
     config.notify[0].url = receiver.url;

@@ -1,15 +1,22 @@
 // The current program opens the releases' state and archives. Its JSON may gain fields but loses and changes none.
 import { rmSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { redactor } from '../../src/adapters/process/redact.ts';
+import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
-import { ENGINE_GOLDENS, Installation, RELEASES, SECOND_RELEASE } from './release.ts';
+import { listRehearsals } from '../../src/operations/rehearse/stored-results.ts';
+import { State } from '../../src/state/state.ts';
+import { ENGINE_GOLDENS, Installation, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from './release.ts';
 
 type Listed = { id: string; stack: string };
+
+/** Leaves out the archive that needs restic, which test/integration/released-restic.test.ts verifies. */
+const listIds = (archives: Listed[]): string[] =>
+  archives.flatMap(({ id, stack }) => (stack === 'pin-photos' ? [] : id));
 
 describe.each(RELEASES)('the state directory of release $name', { timeout: 60_000 }, (release) => {
   let installation: Installation;
@@ -29,22 +36,25 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
   });
 
   it('imports the exported archive and verifies every archive', async () => {
-    const ids = release.readGolden('backups-list').output.map(({ id }: Listed) => id);
+    const ids = listIds(release.readGolden('backups-list').output);
     await expect(installation.run(['backups', 'verify', ...ids])).resolves.toEqual(expect.any(String));
 
     await using damaged = await Installation.unpack(release);
     rmSync(damaged.pathOf('state/archives/blobs'), { recursive: true });
-    await expect(damaged.run(['backups', 'verify', ids.at(-1)])).rejects.toMatchObject({ code: 1 });
+    await expect(damaged.run(['backups', 'verify', ids.at(-1)!])).rejects.toMatchObject({ code: 1 });
     await damaged.run(['backups', 'import', release.pathOf('pin-shop.bak')]);
-    await damaged.run(['backups', 'verify', ids.at(-1)]);
+    await damaged.run(['backups', 'verify', ids.at(-1)!]);
   });
 });
 
-describe('release 1b478c4c', { timeout: 60_000 }, () => {
+describe.each([
+  { release: SECOND_RELEASE, versions: [4, 5] },
+  { release: THIRD_RELEASE, versions: [6, 6] },
+])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
-    await using installation = await Installation.unpack(SECOND_RELEASE);
-    const archives: Listed[] = SECOND_RELEASE.readGolden('backups-list-encrypted').output;
-    const ids = archives.map(({ id }) => id);
+    await using installation = await Installation.unpack(release);
+    const archives: Listed[] = release.readGolden('backups-list-encrypted').output;
+    const ids = listIds(archives);
     const packed = archives.find(({ stack }) => stack === 'pin-site')!.id;
     rmSync(installation.pathOf('state/archives'), { recursive: true });
     await installation.run(['backups', 'verify', ...ids, '--store', 'offsite']);
@@ -55,11 +65,11 @@ describe('release 1b478c4c', { timeout: 60_000 }, () => {
     await expect(withoutKey).rejects.toMatchObject({ stderr: expect.stringContaining('ARCHIVE_KEY_WRONG') });
   });
 
-  it('has archives of versions 4 and 5, and one whose sealed file from the overlay opens', async () => {
-    await using installation = await Installation.unpack(SECOND_RELEASE);
-    const { manifest } = SECOND_RELEASE.readGolden('backups-show-overlay').output;
-    const packed = SECOND_RELEASE.readGolden('backups-show-packed').output.manifest;
-    expect([manifest.version, packed.version]).toEqual([4, 5]);
+  it('has archives of its manifest versions, and one whose sealed file from the overlay opens', async () => {
+    await using installation = await Installation.unpack(release);
+    const { manifest } = release.readGolden('backups-show-overlay').output;
+    const packed = release.readGolden('backups-show-packed').output.manifest;
+    expect([manifest.version, packed.version]).toEqual(versions);
 
     const { path, blob } = manifest.files.find(({ path }: { path: string }) => path.startsWith('.windlass-sealed/'));
     const store = new DirStore({ directory: installation.pathOf('state/archives') });
@@ -69,10 +79,10 @@ describe('release 1b478c4c', { timeout: 60_000 }, () => {
   });
 
   it('has queued notifications that are delivered in order, as the release delivered them', async () => {
-    await using installation = await Installation.unpack(SECOND_RELEASE);
-    const queued = SECOND_RELEASE.readJson('notifications.json').map(
-      ({ sentAt: _, ...message }: { sentAt: string }) => message,
-    );
+    await using installation = await Installation.unpack(release);
+    const queued = release
+      .readJson('notifications.json')
+      .map(({ sentAt: _, ...message }: { sentAt: string }) => message);
     expect(queued.map(({ status }: { status: string }) => status)).toEqual(
       expect.arrayContaining(['firing', 'notice']),
     );
@@ -80,5 +90,19 @@ describe('release 1b478c4c', { timeout: 60_000 }, () => {
     const pass = installation.run(['run', '--once', '--host', `unix://${installation.pathOf('no-engine.sock')}`]);
     await expect(pass).rejects.toMatchObject({ code: 1 });
     expect(installation.messages.slice(0, queued.length)).toMatchObject(queued);
+  });
+});
+
+it('finds the rehearsal and the mounts that release 3e1ec3ae recorded', async () => {
+  await using installation = await Installation.unpack(THIRD_RELEASE);
+  const store = openStore({ directory: installation.pathOf('state') });
+  onTestFinished(() => store.close());
+  const state = new State(store);
+  const runs: { rehearsal?: object }[] = THIRD_RELEASE.readGolden('history-rehearsal').output;
+  const [result] = runs.flatMap(({ rehearsal }) => rehearsal ?? []);
+  expect(listRehearsals({ state }, 'pin-wiki')).toMatchObject([{ result, key: expect.any(String) }]);
+  expect(state.stack.storage.get('pin-wiki')).toMatchObject({
+    uses: [{ service: 'web', target: '/data', location: { kind: 'volume', name: 'pin-wiki_pages' } }],
+    leftBehind: [{ location: { kind: 'volume', name: 'pin-wiki_data' } }],
   });
 });
