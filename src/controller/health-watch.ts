@@ -55,8 +55,10 @@ export class HealthWatch {
   /** For a single pass, which watches nothing: judges the stacks that it has missed, and explains the outages. */
   async checkOnce(): Promise<void> {
     const { deps, node } = this.#scope;
-    const isDue = (stack: string): boolean =>
-      !getJudgements(deps, node).has(stack) || Boolean(readHealthRecord(deps, stack).outage);
+    const isDue = (stack: string): boolean => {
+      const { outage, owesRecovery } = readHealthRecord(deps, stack);
+      return !getJudgements(deps, node).has(stack) || Boolean(outage ?? owesRecovery);
+    };
     await this.#check(() => this.#listStacks().filter(isDue));
     await Promise.all(this.#explaining.values());
   }
@@ -129,7 +131,8 @@ export class HealthWatch {
     for (const [stack, { atMs, isProvisional }] of judgements) {
       if (!isProvisional) continue;
       // Frequent reconciles keep the judgement fresh, but neither log nor explain an outage.
-      const lastMs = readHealthRecord(deps, stack).outage ? (this.#checkedAtMs.get(stack) ?? 0) : atMs;
+      const { outage, owesRecovery } = readHealthRecord(deps, stack);
+      const lastMs = outage || owesRecovery ? (this.#checkedAtMs.get(stack) ?? 0) : atMs;
       if (Math.abs(nowMs - lastMs) >= RECHECK_MS) due.add(stack);
     }
     for (const stack of due) this.#checkedAtMs.set(stack, nowMs);
@@ -179,8 +182,14 @@ export class HealthWatch {
   /** A change of Ready has an event of its own, but Ready may be about something else. */
   #logOutage(stack: string, { state, reason = 'Unhealthy', detail }: HealthSummary): void {
     const { deps, reporter } = this.#scope;
-    const { outage, hasEvent } = readHealthRecord(deps, stack);
-    if (hasEvent && state === 'healthy') {
+    const { outage, hasEvent, owesRecovery, isOnProbation } = readHealthRecord(deps, stack);
+    const hasRecovered = state === 'healthy' && !isOnProbation;
+    if (owesRecovery && hasRecovered) {
+      updateHealthRecord(deps, stack, { owesRecovery: undefined });
+      if (this.#readReadyReason(stack) === 'Succeeded')
+        reporter.emit(stack, 'info', 'Recovered', 'the services have stayed up since their last crash');
+    }
+    if (hasEvent && hasRecovered) {
       updateHealthRecord(deps, stack, { hasEvent: undefined });
       reporter.emit(stack, 'info', 'Settled', 'the services are healthy again');
     }

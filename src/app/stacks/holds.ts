@@ -63,7 +63,7 @@ export function liftHolds(
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   const rollback = state.stack.rollbacks.get(stack);
   if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
-  if (rollback) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed']);
+  if (rollback) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed', 'CrashLoop', 'Unhealthy']);
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);
   return lifted;

@@ -47,11 +47,12 @@ export const describeStack = (stack: string, summary: string, revision = '') => 
 
 /** The problem of a change that does not get through. The services that it breaks are a part of it. */
 export function findStackFinding(
-  { stack, conditions, readActivity }: StackFacts,
+  { stack, conditions, health, readActivity }: StackFacts,
   open: Problem | undefined,
 ): Finding | null {
   const ready = findCondition(conditions, 'Ready');
-  if (ready?.status === 'True' && open) return describeRecovery(stack, 'recovered', ready, open, EVENT_DELAY_MS);
+  if (ready?.status === 'True' && open)
+    return awaitsProof(open, health) ? null : describeRecovery(stack, 'recovered', ready, open, EVENT_DELAY_MS);
   if (!ready || !isFailure(ready) || SHARED_REASONS.includes(ready.reason)) return null;
   if (ready.reason === 'RolledBack') return describeFailure(stack, 'rolled back', ready);
   if (INVALID_REASONS.includes(ready.reason)) return describeFailure(stack, 'invalid configuration', ready);
@@ -83,10 +84,14 @@ export function findServicesFinding(facts: StackFacts, open: Problem | undefined
   // The services that a failed deploy has broken may stay down, and belong to its problem.
   const isJudged = healthy.reason === 'Progressing' || (healthy.status === 'False' && healthy.reason !== 'Stopped');
   const isOver = healthy.status === 'True' || (isJudged && !facts.health.unrecovered);
-  if (!isMoot && (!isOver || isRepairing)) return null;
+  if (!isMoot && (!isOver || isRepairing || awaitsProof(open, facts.health))) return null;
   const summary = ready.status === 'True' ? 'recovered' : healthy.status === 'True' ? 'healthy again' : 'outage ended';
   return describeRecovery(stack, summary, healthy, open, OUTAGE_DELAY_MS);
 }
+
+/** A failure that was reported is not over while a service may be between two crashes. */
+const awaitsProof = ({ notified }: Problem, { isOnProbation }: HealthRecord): boolean =>
+  isOnProbation === true && notified !== undefined;
 
 const describeFailure = (
   stack: string,

@@ -70,8 +70,10 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** The archive that was taken for this update, before its hooks or containers could change the data. */
   readonly backup?: string;
-  /** How often a one-shot service or the pre phase has failed at this revision and digest. */
+  /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
+  /** Set if `lastFault` is one of those failures. */
+  readonly isLimited?: boolean;
   /** By service. Each is stored before its update is sent to the Swarm. */
   readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;
   readonly lastFault: { readonly code: string; readonly message: string } | null;

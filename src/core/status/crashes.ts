@@ -11,7 +11,7 @@ export interface Crash {
 }
 
 const LOOP_CRASHES = 3;
-const LOOP_WINDOW_MS = 15 * 60_000;
+export const LOOP_WINDOW_MS = 15 * 60_000;
 const MIN_QUIET_MS = 30_000;
 /** Longer than the heals of these crashes count as persistent drift. */
 const KEPT_MS = 2 * 60 * 60_000;

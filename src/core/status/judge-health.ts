@@ -1,9 +1,11 @@
 // Judges what runs against the applied version, and decides whether that is an outage. What git holds plays no part.
+
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import type { Applied } from '../state/applied.ts';
 import type { Reason } from './condition.ts';
 import type { Crash } from './crashes.ts';
 import type { HealthSummary } from './outcome.ts';
+import { findProbationEnd } from './probation.ts';
 import { listServiceProblems, type ServiceProblem } from './service-problems.ts';
 import { isStoppedDeliberately } from './stop-grace.ts';
 
@@ -23,6 +25,10 @@ export interface HealthRecord {
   readonly unrecovered?: readonly string[] | undefined;
   /** Whether the event log has the start of an outage, but not yet its end. */
   readonly hasEvent?: true | undefined;
+  /** Set until each service has outlived its last crash interval. Until then, nothing announces a recovery. */
+  readonly isOnProbation?: true | undefined;
+  /** Set if the stack became Ready on probation, so that its `Recovered` event is still to come. */
+  readonly owesRecovery?: true | undefined;
 }
 
 interface Unproven {
@@ -92,6 +98,7 @@ export function judgeHealth(facts: HealthFacts): Verdict {
   });
   const wasDown = new Set([...(record.unrecovered ?? []), ...down.map(({ service }) => service)]);
   const unrecovered = [...wasDown].filter((name) => problems.some(({ service }) => service === name));
+  const isOnProbation = findProbationEnd(applied, index, record.crashes ?? []) > index.observed.atMs;
   const describe = (selected: readonly ServiceProblem[]): string =>
     [...new Set(selected.map(({ message }) => message))].join('; ');
   const summarize = (): HealthSummary => {
@@ -109,10 +116,12 @@ export function judgeHealth(facts: HealthFacts): Verdict {
       ...record,
       unproven: unproven.length > 0 ? Object.fromEntries(unproven) : undefined,
       startingSinceMs,
+      isOnProbation: isOnProbation || undefined,
       unrecovered: unrecovered.length > 0 ? unrecovered : undefined,
       outage: down.length > 0 ? { sinceMs: nowMs, ...record.outage, isCrashLoop: isCrashLoop || undefined } : undefined,
     },
     isProvisional:
+      isOnProbation ||
       intended.length > 0 ||
       unproven.some(([, { wellSinceMs }]) => wellSinceMs !== undefined) ||
       problems.some(({ state }) => state === 'starting' || state === 'looping'),

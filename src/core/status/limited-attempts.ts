@@ -1,5 +1,6 @@
-// The failures that are retried only `oneShotAttempts` times, because each retry runs a job on the stack's data.
-import type { Fault } from '../fault.ts';
+// The failures that are retried only `oneShotAttempts` times, because each retry runs a job on the stack's data, or
+// puts a broken container behind the name of a service that works.
+import type { Fault, FaultCode } from '../fault.ts';
 import { type HookPhase, isPrePhase } from '../hook/phase.ts';
 import type { Attempt } from '../state/applied.ts';
 import type { FaultFacts } from './outcome.ts';
@@ -16,12 +17,15 @@ export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): 
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
   isGateCode(code) ||
   code === 'ONE_SHOT_FAILED' ||
+  data['order'] === 'start-first' ||
   (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
 
 /** Returns the attempt's last error if it is of a kind that `oneShotFailures` counts. */
 export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
   if (!attempt?.lastFault) return null;
   const { code, message } = attempt.lastFault;
+  if (attempt.isLimited) return { code: code as FaultCode, message };
+  // The attempts of earlier versions lack that mark.
   const isCounted = isGateCode(code) || code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged);
   return isCounted ? { code, message } : null;
 }

@@ -78,6 +78,8 @@ export interface HealthSummary {
 
 export interface StatusInput {
   readonly nowMs: number;
+  /** Set if a failure must not be announced as over yet, because a service may be between two crashes. */
+  readonly defersRecovery?: boolean;
   readonly previous: readonly Condition[];
   /** The newest verified revision, or '' if there is none yet. */
   readonly revision: string;

@@ -88,7 +88,8 @@ function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Conditi
   }
   if (outcome.kind === 'deployed') return { level: 'info', reason: 'Deployed', message: current.message };
   if (current.status === 'True') {
-    if (isFailing) return { level: 'info', reason: 'Recovered', message: current.message };
+    if (isFailing)
+      return facts.defersRecovery ? null : { level: 'info', reason: 'Recovered', message: current.message };
     if (before !== undefined && HOLD_REASONS.has(before.reason))
       return { level: 'info', reason: 'Resumed', message: current.message };
     // An outage that was reported for this stack, unlike one of the engine or source, also gets a recovery event.

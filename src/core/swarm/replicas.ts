@@ -36,7 +36,8 @@ export const hasSpecOf = (task: SwarmTask, service: SwarmService): boolean =>
 
 export const hasFailed = ({ Status }: SwarmTask): boolean => Status.State === 'failed' || Status.State === 'rejected';
 
-const getLifetimeMs = (task: SwarmTask): number => Date.parse(task.Status.Timestamp) - Date.parse(task.CreatedAt);
+export const getLifetimeMs = (task: SwarmTask): number =>
+  Date.parse(task.Status.Timestamp) - Date.parse(task.CreatedAt);
 
 export function listReplicas(swarm: ObservedSwarm, service: SwarmService, nowMs: number): readonly Replica[] {
   const isGlobal = getMode(service.Spec).startsWith('global');

@@ -219,7 +219,9 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
 }
 
 function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
-  const counted = hasLimitedAttempts(fault) ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1 } : {};
+  const counted = hasLimitedAttempts(fault)
+    ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1, isLimited: true }
+    : {};
   return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
 }
 

@@ -2,7 +2,7 @@
 import type { Reason } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Gives a failed one-shot, pre phase or rehearsal its attempts again. */
+/** Gives a failed one-shot, pre phase, start-first update or rehearsal its attempts again. */
 export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   const attempt = deps.store.attempt(stack);
   if (!attempt?.oneShotFailures) return;
@@ -10,7 +10,14 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   const { rehearsals } = deps.state.stack;
   const results = rehearsals.get(stack)?.map((one) => (one.result.outcome === 'passed' ? one : { ...one, key: null }));
   if (results) rehearsals.put(stack, results);
-  endStall(deps, stack, ['OneShotFailed', 'HookFailed', 'RehearsalFailed', 'RehearsalInconclusive']);
+  endStall(deps, stack, [
+    'OneShotFailed',
+    'HookFailed',
+    'CrashLoop',
+    'Unhealthy',
+    'RehearsalFailed',
+    'RehearsalInconclusive',
+  ]);
 }
 
 /** A stall is otherwise kept until the next attempt has ended, and `wait` would report it at once. */

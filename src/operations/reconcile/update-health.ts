@@ -57,7 +57,9 @@ export function assessRunningStack(
   // The error of a Swarm task may quote its command.
   const health = { ...verdict.health, detail: deps.redact(verdict.health.detail) };
   updateHealthRecord(deps, stack, record, stored);
-  const owesEvent = record.outage ? !record.outage.hasLasted : record.hasEvent === true && health.state === 'healthy';
+  const owesEvent = record.outage
+    ? !record.outage.hasLasted
+    : Boolean(record.hasEvent ?? record.owesRecovery) && health.state === 'healthy';
   known.set(stack, { health, atMs: observed.atMs, isProvisional: isProvisional || owesEvent });
   return health;
 }

@@ -7,13 +7,14 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import { summarizeHealth } from '../../core/status/health.ts';
 import type { HealthSummary, Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import { CONVERGED } from '../../core/status/status-rules.ts';
 import { describeUnplanned } from '../../core/storage/record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
-import { updateHealthRecord } from './health-record.ts';
+import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { assessRunningStack } from './update-health.ts';
 
 export interface StatusUpdate {
@@ -50,9 +51,14 @@ export function updateStackStatus(
   // The stack now follows git again, which ends what `stack scale` had set.
   if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);
+  const previous = store.conditions(stack);
+  const health = evaluated && readHealth(deps, evaluated, applied, result.newest);
+  const wasFailing = hasUnresolvedFailure(previous);
+  const defersRecovery = wasFailing && readHealthRecord(deps, stack).isOnProbation === true;
   const status = computeStatus({
     nowMs,
-    previous: store.conditions(stack),
+    previous,
+    defersRecovery,
     revision,
     appliedRevision: applied?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
@@ -61,12 +67,17 @@ export function updateStackStatus(
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
     heal: result.heal,
-    health: evaluated && readHealth(deps, evaluated, applied, result.newest),
+    health,
     ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
     failures: result.failures,
     recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
   });
   store.putConditions(stack, status.conditions);
+  const isReady = status.conditions.some((condition) => condition.type === 'Ready' && condition.status === 'True');
+  if (wasFailing)
+    updateHealthRecord(deps, stack, {
+      owesRecovery: (defersRecovery && isReady && outcome.kind !== 'deployed') || undefined,
+    });
   if (!status.event) return { requeue: status.requeue, event: null };
   return {
     requeue: status.requeue,

@@ -67,7 +67,7 @@ export const stackSettingFields = {
       minimum: 1,
       maximum: 1_000,
       description:
-        'the number of times that a failing one-shot service or pre hook runs per revision before the stack stalls',
+        'the number of times that a failing one-shot service, pre hook or start-first update runs per revision before the stack stalls, and that a paused Swarm update is continued',
       default: 3,
     }),
   ),

@@ -1,8 +1,10 @@
 // Replaces the outdated containers of one service in batches, as its `deploy.update_config` asks. Nothing is stored:
 // after a crash, the next diff names the containers that are still outdated, and all others are new.
+
 import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { isBroken } from '../../../core/diff/overlap.ts';
 import { readUpdateConfig, type UpdateConfig } from '../../../core/diff/update-config.ts';
+import { Fault } from '../../../core/fault.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { ConvergeRun } from './converge-run.ts';
@@ -77,9 +79,11 @@ class Rollout {
       await waitUntilStable(run, this.#name, added, this.#config.monitorMs ?? run.deps.settings.settleMs);
       for (const { id } of added) this.#known.add(id);
     } catch (error) {
+      if (!removesOnFailure) throw error;
       // If the cleanup fails too, the next diff finds the containers. The first error is the one to report.
-      if (removesOnFailure) await this.#removeFailed(before).catch(() => {});
-      throw error;
+      await this.#removeFailed(before).catch(() => {});
+      // If the old containers are broken too, the cause may lie elsewhere, and further attempts disturb nobody.
+      throw before.every(isBroken) ? error : markStartFirst(error);
     }
   }
 
@@ -97,6 +101,12 @@ class Rollout {
       await this.#run.deps.engine.remove(container.id, AbortSignal.timeout(CLEANUP_MS));
     }
   }
+}
+
+/** The mark limits the attempts. An error of the engine says nothing about the release, and gets none. */
+function markStartFirst(error: unknown): unknown {
+  if (!(error instanceof Fault) || !['SERVICE_CRASHED', 'SERVICE_UNHEALTHY'].includes(error.code)) return error;
+  return new Fault(error.code, error.message, { data: { ...error.data, order: 'start-first' } });
 }
 
 /** The time that batches and drains may add to a converge. Each batch gets the stack's timeout to become healthy. */

@@ -1,0 +1,52 @@
+// Works out when a stack whose services have crashed may be called recovered. Between two crashes, they look healthy.
+import { listProjectContainers } from '../diff/containers.ts';
+import type { ObservedIndex } from '../diff/observed-index.ts';
+import type { Applied } from '../state/applied.ts';
+import type { DesiredService } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import type { ObservedSwarm } from '../swarm/objects.ts';
+import { getLifetimeMs, hasFailed, listReplicas } from '../swarm/replicas.ts';
+import { findService } from '../swarm/stack-objects.ts';
+import { type Crash, LOOP_WINDOW_MS } from './crashes.ts';
+import { mayBePeriodic } from './service-problems.ts';
+
+/** The next crash comes a little later at times, and takes a moment to be seen. */
+const MARGIN_MS = 3_000;
+
+interface Restart {
+  readonly atMs: number;
+  /** The time between the last crash and the one before it, or else the creation. */
+  readonly intervalMs: number;
+}
+
+/** Returns when every server will have outlived its last crash interval. A crash after a long life predicts no other. */
+export function findProbationEnd(applied: Applied, index: ObservedIndex, crashes: readonly Crash[]): number {
+  const { swarm, atMs: nowMs } = index.observed;
+  const containers = listProjectContainers(index, applied.project);
+  const restarts = applied.desired.services
+    .filter(({ name }) => applied.roles[name] === 'running')
+    .flatMap((spec) =>
+      applied.runtime === 'swarm' && swarm
+        ? listTaskRestarts(swarm, applied.project, spec.name, nowMs)
+        : containers.flatMap((one) => (one.service === spec.name && findRestart(one, spec, crashes)) || []),
+    )
+    .filter(({ intervalMs }) => intervalMs <= LOOP_WINDOW_MS);
+  return Math.max(0, ...restarts.map(({ atMs, intervalMs }) => atMs + intervalMs + MARGIN_MS));
+}
+
+function findRestart(container: ObservedContainer, spec: DesiredService, crashes: readonly Crash[]): Restart | null {
+  const { id, detail, createdAtMs } = container;
+  const [last, previous] = crashes.filter(({ instance }) => instance === id).reverse();
+  const atMs = Date.parse(detail?.startedAt ?? '') || (last?.atMs ?? 0);
+  if (last) return { atMs, intervalMs: last.atMs - (previous?.atMs ?? createdAtMs) };
+  // No crashes are kept from before a deploy succeeded, but the engine has counted them.
+  const count = mayBePeriodic(spec) ? 0 : (detail?.restartCount ?? 0);
+  return count > 0 ? { atMs, intervalMs: (atMs - createdAtMs) / count } : null;
+}
+
+function listTaskRestarts(swarm: ObservedSwarm, project: string, key: string, nowMs: number): readonly Restart[] {
+  const service = findService(swarm, project, key);
+  return (service ? listReplicas(swarm, service, nowMs) : []).flatMap(({ task, failures: [last] }) =>
+    last && hasFailed(last) ? { atMs: Date.parse(task.Status.Timestamp), intervalMs: getLifetimeMs(last) } : [],
+  );
+}
