@@ -367,6 +367,13 @@ describe('source layout', () => {
         'operations/resolve/mask-model.ts',
       ],
     ],
+    ['the names of secrets', /\|pwd|pass\|secret|const SECRET_NAME/, ['core/render/secrets/secret-names.ts']],
+    [
+      'the parsing of a Compose model',
+      /JSON\.parse\([^)]*\b(model|modelText)\b|(model|project)\b[^=\n]*= JSON\.parse|interface Compose(Model|Project|Service)\b/,
+      // The second file turns a model back into Compose's input, in which only the keys lose their doubled `$`.
+      ['core/compose/project.ts', 'core/render/compose-input.ts'],
+    ],
     ['the queue of a semaphore', /waiting\.(push|add)\((resolve|wake)\)/, ['core/async/concurrency.ts']],
   ])('keeps %s in one place', (_job, pattern, allowed) => {
     expect(
@@ -385,6 +392,11 @@ describe('source layout', () => {
     expect(findUses(/\bStateStore\b|\.deleteStack\(/).filter((file) => !file.startsWith('state/'))).toEqual([]);
     const declarations = findUses(/\bnew (Repository|StackRepository|SingleValue)</);
     expect(declarations.filter((file) => !file.startsWith('state/scopes/'))).toEqual([]);
+  });
+
+  it('has no `any`, and no private type for the services of a model', () => {
+    const pattern = /noExplicitAny|\bservices\??: (Readonly<)?Record<string, \{/;
+    expect(FILES.filter((file) => pattern.test(TEXTS.get(file)!)).map(inSrc)).toEqual([]);
   });
 
   it('has a help text for every error code', () => {

@@ -1,14 +1,12 @@
 // Masks what looks like a secret in a configuration file of any format. When in doubt, it hides the value.
+import { SECRET_ASSIGNMENT } from '../render/secrets/secret-names.ts';
+import { HIDDEN } from '../render/secrets/secret-values.ts';
 
-const MASK = '(secret)';
 /** Bounds the work of the patterns. Output is cut much earlier. */
 const MAX_SCANNED_LENGTH = 1_000;
 
 const SECRET_FILE =
   /(?:^|[/._-])(?:env|secrets?|passwords?|passwd|htpasswd|htdigest|pgpass|netrc|shadow|userlist|tokens?|credentials?|keys?|keyfile|apikey|pem|id_[a-z0-9]+)(?:$|[/._-])/i;
-/** The `*_pass` directives of nginx name an upstream, and Keycloak is a product. */
-const SECRET_NAME =
-  /(?:(?<!proxy_?|cgi_|uwsgi_|grpc_|by)pass|pwd|pw\b|psk|secret|token|key(?!cloak)|credential|auth|bearer|private|salt|dsn|webhook|identified)[\w.-]*["'\]]*(?:\s*(?:=>|[:=>,(])\s*|\s+|$)/i;
 const URL_CREDENTIALS = /(?<=:\/\/)\S+(?=@)|(?<=\w:)[^\s/@]+(?=@(?!sha256:))/g;
 const PASSWORD_HASH = /\$(?:\d[a-z]?|y|apr1|argon2\w*|pbkdf2[\w-]*|scrypt)\$\S+|\{S?SHA\d*\}\S+/g;
 const LONG_WORD = /[\w+/-]{20,}=*/g;
@@ -22,9 +20,9 @@ const looksRandom = (word: string): boolean =>
 
 const maskValues = (text: string): string =>
   text
-    .replace(URL_CREDENTIALS, MASK)
-    .replace(PASSWORD_HASH, MASK)
-    .replace(LONG_WORD, (word) => (looksRandom(word) ? MASK : word));
+    .replace(URL_CREDENTIALS, HIDDEN)
+    .replace(PASSWORD_HASH, HIDDEN)
+    .replace(LONG_WORD, (word) => (looksRandom(word) ? HIDDEN : word));
 
 /** Returns the text that ends a value which continues on the next lines, or null. */
 function findTerminator(value: string): string | null {
@@ -42,7 +40,7 @@ export function maskLines(text: string): string[] {
     const line = whole.slice(0, MAX_SCANNED_LENGTH).replace(/\r$/, '');
     const indent = line.search(/\S/);
     if (indent < 0) return line;
-    const hidden = line.slice(0, indent) + MASK;
+    const hidden = line.slice(0, indent) + HIDDEN;
     if (/-----BEGIN /.test(whole)) terminator = '-----END ';
     if (terminator !== null) {
       if (whole.includes(terminator)) terminator = null;
@@ -50,11 +48,11 @@ export function maskLines(text: string): string[] {
     }
     if (keyIndent !== null && (indent > keyIndent || (indent === keyIndent && /^\s*(?:- |"?value\b)/.test(line))))
       return hidden;
-    const name = SECRET_NAME.exec(line);
+    const name = SECRET_ASSIGNMENT.exec(line);
     keyIndent = name && !/^\s*(?:#|\/\/|;)/.test(line) ? indent : null;
     if (!name) return maskValues(line);
     const valueStart = name.index + name[0].length;
     terminator = findTerminator(whole.slice(valueStart));
-    return maskValues(line.slice(0, valueStart)) + (valueStart < line.length ? MASK : '');
+    return maskValues(line.slice(0, valueStart)) + (valueStart < line.length ? HIDDEN : '');
   });
 }

@@ -1,6 +1,7 @@
 // Variables as `windlass init` sees them: read from env files without Docker and without decryption.
 
 import { interpolate, withoutUnset } from '../render/interpolation.ts';
+import { REDACTED_EVERYWHERE, SURELY_SECRET } from '../render/secrets/secret-names.ts';
 import { SOPS_VALUE_PREFIX } from '../spec/encrypted-file.ts';
 
 export type Variables = ReadonlyMap<string, string>;
@@ -11,7 +12,6 @@ export const isEncrypted = (text: string): boolean => text.includes(SOPS_VALUE_P
 export const substituteVariables = (text: string, variables: Variables): string =>
   withoutUnset(interpolate(text, (name) => variables.get(name)));
 
-const SECRET_NAME = /pass(?:word|wd|phrase)?$|password|pwd$|secret|token$|(?<!pub_?|public_?)key$|salt$|credential/i;
 /** A switch, a small number, a path or a reference into a secret store. */
 const PLAIN_VALUE =
   /^(?:true|false|yes|no|\d{0,3})$|^(?:\.{0,2}\/[\w./-]+|(?:op|pass|infisical|bws|ref\+\w+):\/\/.*)$/i;
@@ -19,4 +19,5 @@ const URL_WITH_PASSWORD = /:\/\/[^\s/@]*:[^\s/@]+@/;
 
 /** Such a value is not copied, even from a committed file, so that removing it there removes it from the repository. */
 export const isSecretVariable = (name: string, value: string): boolean =>
-  URL_WITH_PASSWORD.test(value) || (SECRET_NAME.test(name) && !PLAIN_VALUE.test(value));
+  URL_WITH_PASSWORD.test(value) ||
+  ((SURELY_SECRET.test(name) || REDACTED_EVERYWHERE.test(name)) && !PLAIN_VALUE.test(value));

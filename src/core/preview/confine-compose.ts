@@ -1,6 +1,8 @@
 // Proves that `docker compose config` will read only a scratch folder. Compose opens files and URLs by itself, so no
 // port can stop it. This check accepts only what it fully understands, and does not rely on the resolver's own walk.
+
 import { posix } from 'node:path';
+import { asList } from '../json.ts';
 import { evaluateEnvFile, withoutUnset } from '../render/interpolation.ts';
 import { isRemote } from '../spec/load/compose/scan.ts';
 import { notPreviewed } from './not-previewed.ts';
@@ -34,7 +36,6 @@ export interface ComposeInvocation {
 type Fields = Readonly<Record<string, unknown>>;
 
 const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
-const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
 const expandShort = (value: unknown): Fields => (typeof value === 'object' ? asMap(value) : { path: value });
 const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 

@@ -1,6 +1,8 @@
 // The outline of a private env file: which variables it sets, and what kind of value each has. It holds no value, so a
 // preview may use it in place of the file.
+
 import { readRawEnvFile, withoutUnset } from '../render/interpolation.ts';
+import { SURELY_SECRET } from '../render/secrets/secret-names.ts';
 
 /** What Compose must be able to parse a value as. */
 export type Shape = 'empty' | 'text' | 'path' | (typeof TYPED_SHAPES)[number][0];
@@ -26,13 +28,12 @@ const TYPED_SHAPES = [
 ] as const;
 
 const PATH = /^(?:\/|(?:~|\.\.?)(?:\/|$))[\w./@ -]*$/;
-/** Even the shape would narrow down a guess of such a value. */
-const SECRET_NAME = /(?:pass(?:word|wd|phrase)?|pwd|secret|token|key|salt|(?:^|_)(?:pw|pin))$/i;
 export const COMPOSE_SETTING = /^COMPOSE_(?:PROJECT_NAME|FILE|PROFILES|PATH_SEPARATOR)$/;
 
 function findShape(name: string, value: string, isComposed: boolean): Shape {
   if (value === '') return 'empty';
-  if (SECRET_NAME.test(name)) return 'text';
+  // Even the shape would narrow down a guess of a secret.
+  if (SURELY_SECRET.test(name)) return 'text';
   if (PATH.test(value)) return 'path';
   return (isComposed ? undefined : TYPED_SHAPES.find(([, pattern]) => pattern.test(value))?.[0]) ?? 'text';
 }

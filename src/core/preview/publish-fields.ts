@@ -1,5 +1,7 @@
 // Rewrites the changed fields of a preview so that they show only what git and the placeholders say.
+
 import type { Change, FieldChange } from '../diff/change.ts';
+import { displayField, HIDDEN } from '../render/secrets/secret-values.ts';
 import type { Desired } from '../state/desired.ts';
 import { flattenSpec } from '../swarm/spec-fields.ts';
 import { UNKNOWN_CONTENT } from './placeholders.ts';
@@ -27,7 +29,6 @@ export interface FieldSources {
   readonly hostVariables: ReadonlySet<string>;
 }
 
-const HIDDEN = '(secret)';
 const PRIVATE_FIELDS: FieldChange = { path: 'values from outside git', before: HIDDEN, after: HIDDEN };
 
 function listFields(desired: Desired | undefined, service: string): Fields {
@@ -41,8 +42,6 @@ const listPublicFields = (revision: PublicRevision | undefined, service: string)
   ...revision?.templates.get(service),
 });
 
-const display = (value: string | undefined): string => (value === undefined || value.startsWith('~') ? HIDDEN : value);
-
 export function publishFields(change: Change, sources: FieldSources): Change {
   const { service } = change;
   const [baseline, proposed] = [
@@ -54,6 +53,7 @@ export function publishFields(change: Change, sources: FieldSources): Change {
     const variable = /^(?:environment|labels)\.(.*)/.exec(path)?.[1] ?? '';
     if (sources.hostVariables.has(variable) || variable === UNKNOWN_CONTENT) return PRIVATE_FIELDS;
     if (sources.isRebased && !(path in baseline || path in proposed || path in deployed)) return PRIVATE_FIELDS;
+    const display = (value = HIDDEN, fields: Fields = real): string => displayField(path, value, fields);
     const former = before === display(real[path]) ? baseline[path] : before === deployed[path] ? before : undefined;
     const isFromBranch = !sources.isRebased || after?.endsWith(UNCOMPARED);
     const next = sources.proposed.templates.get(service)?.[path] ?? (isFromBranch ? after : proposed[path]);
@@ -61,8 +61,8 @@ export function publishFields(change: Change, sources: FieldSources): Change {
     const isHidden = variable !== '' && real[path]?.startsWith('~');
     return {
       path,
-      before: before === null ? null : display(former),
-      after: after === null ? null : display(isHidden ? undefined : next?.replaceAll(UNCOMPARED, '')),
+      before: before === null ? null : display(former, baseline),
+      after: after === null ? null : display(isHidden ? undefined : next?.replaceAll(UNCOMPARED, ''), proposed),
     };
   };
   const fields = [...new Set(change.fields.map(publish))];

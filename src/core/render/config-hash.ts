@@ -1,5 +1,7 @@
 // Computes Compose's config-hash labels from the output of `docker compose config --format json`.
+
 import { createHash } from 'node:crypto';
+import { unescapeDollars } from '../compose/project.ts';
 import { Fault } from '../fault.ts';
 import {
   getRawEntries,
@@ -158,11 +160,6 @@ function parseVolumesFrom(value: RawValue): { readonly kind: 'service' | 'contai
 
 function asString(value: RawValue): string | null {
   return value.kind === 'scalar' && value.raw.startsWith('"') ? JSON.parse(value.raw) : null;
-}
-
-// `config` doubles every `$` so that its output can be parsed again, but Compose hashes the unescaped value.
-function unescapeDollars(text: string): string {
-  return text.replace(/\$\$/g, () => '$');
 }
 
 function sha256(text: string): string {

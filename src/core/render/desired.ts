@@ -18,11 +18,12 @@ import { LABELS } from '../state/labels.ts';
 import { isSetting } from '../state/service-fields.ts';
 import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
-import { digestParts, listMountedContent } from './content-digests.ts';
+import { listMountedContent } from './content-digests.ts';
 import { digestDesired } from './desired-digest.ts';
 import type { ProjectContext, ServiceExtension } from './project-context.ts';
 import { parseRawJson } from './raw-json.ts';
-import { findSecretValues } from './secrets/secret-values.ts';
+import { STORED_AS_DIGEST } from './secrets/secret-names.ts';
+import { findSecretValues, maskValue } from './secrets/secret-values.ts';
 import { findTokens } from './secrets/token.ts';
 
 const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
@@ -58,8 +59,6 @@ function readResources(service: ComposeService): Resources {
 
 export const MAX_FIELD_LENGTH = 400;
 
-export const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i;
-
 /** Whether the text holds a secret reference, a URL with a password, or one of `secretValues`. */
 export const mayBeSecret = (text: string, secretValues: readonly string[]): boolean =>
   findTokens(text).length > 0 ||
@@ -77,17 +76,16 @@ function flattenService(
 ): Pick<DesiredService, 'fields' | 'exact'> {
   const fields: Record<string, string> = {};
   const exact: Record<string, string> = {};
-  const mask = (text: string) => `~${digestParts(salt, text).slice(0, 12)}`;
   const walk = (value: unknown, path: string, secret: boolean): void => {
     if (value === null || value === undefined) return;
     if (typeof value === 'object') {
       const inner = path === 'environment' || path === 'build.args';
       for (const [key, child] of Object.entries(value))
-        walk(child, path === '' ? key : `${path}.${key}`, secret || (inner && SECRET_NAME.test(key)));
+        walk(child, path === '' ? key : `${path}.${key}`, secret || (inner && STORED_AS_DIGEST.field.test(key)));
       return;
     }
     const text = String(value);
-    fields[path] = secret || mayBeSecret(text, secretValues) ? mask(text) : text.slice(0, MAX_FIELD_LENGTH);
+    fields[path] = secret || mayBeSecret(text, secretValues) ? maskValue(salt, text) : text.slice(0, MAX_FIELD_LENGTH);
     if (fields[path] !== text && isSetting(path)) exact[path] = text;
   };
   const { depends_on: _order, profiles: _profiles, pull_policy: _pull, scale: _scale, ...rest } = service;

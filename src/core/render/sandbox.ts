@@ -1,4 +1,5 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
+import { type ComposeProject, parseEscapedProject } from '../compose/project.ts';
 import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
@@ -40,24 +41,24 @@ const mapFields = (fields: unknown, map: (value: Fields, key: string) => unknown
 
 /** `text` is the output of `docker compose config`. Whatever `listHostAccess` reports is removed. */
 export const sandboxProject = (text: string, input: SandboxInput): SandboxedProject =>
-  new ProjectSandbox(JSON.parse(text) as Fields, input).build();
+  new ProjectSandbox(parseEscapedProject(text), input).build();
 
 class ProjectSandbox {
-  readonly #model: Fields;
+  readonly #model: ComposeProject;
   readonly #input: SandboxInput;
   readonly #boundary: Boundary;
   readonly #omitted = new Set<string>();
   /** The names under which the original's builds are known, and those of the copy's. */
   readonly #images: Readonly<Record<string, string>>;
 
-  constructor(model: Fields, input: SandboxInput) {
+  constructor(model: ComposeProject, input: SandboxInput) {
     this.#model = model;
     this.#input = input;
     this.#boundary = { project: String(model.name), folders: [input.directory] };
-    const built = Object.entries(asMap(model.services)).filter(([, service]) => asMap(service).build);
+    const built = Object.entries(model.services).filter(([, { build }]) => build);
     this.#images = Object.fromEntries(
       built.flatMap(([name, service]) =>
-        [asMap(service).image, ...asList(asMap(asMap(service).build).tags), input.rehearsal?.builds?.[name]?.image]
+        [service.image, ...(service.build?.tags ?? []), input.rehearsal?.builds?.[name]?.image]
           .filter(Boolean)
           .map((image) => [normalizeImageTag(String(image)), this.#nameImage(name)]),
       ),

@@ -1,5 +1,6 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
+import { type ComposeResource, parseEscapedProject } from '../compose/project.ts';
 import type { PrivateData } from './private-data.ts';
 import {
   getRawEntries,
@@ -109,14 +110,9 @@ function withoutAddresses(project: RawValue): RawValue {
  */
 export function buildPortsOverride(text: string, { ports = {}, isolated = false, enclosed }: Variant): string | null {
   if (isolated || enclosed || Object.keys(ports).length === 0) return null;
-  const services = getRawField(parseRawJson(text), 'services');
-  const listDeclaredPorts = (service: string): readonly Readonly<Record<string, unknown>>[] => {
-    const found = getRawEntries(services).find(({ key }) => key === service);
-    const list = found && getRawField(found.value, 'ports');
-    return list ? (toJs(list) as readonly Readonly<Record<string, unknown>>[]) : [];
-  };
+  const { services } = parseEscapedProject(text);
   const buildPorts = (service: string, published: readonly string[]): readonly unknown[] => {
-    const [only, ...others] = listDeclaredPorts(service);
+    const [only, ...others] = services[service]?.ports ?? [];
     if (!isHostPort(published) || only === undefined || others.length > 0) return published;
     return [{ ...only, published: published[0] }];
   };
@@ -160,7 +156,7 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
 }
 
 function isRedeclared(volume: RawValue, declared: string | undefined): boolean {
-  const { name = '', external } = toJs(volume) as { readonly name?: string; readonly external?: unknown };
+  const { name = '', external } = toJs(volume) as ComposeResource;
   return declared !== undefined && declared !== describeDeclaredVolume({ name, external: Boolean(external) });
 }
 

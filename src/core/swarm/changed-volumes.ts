@@ -1,8 +1,8 @@
 // Decides whether a node would keep another volume than the declared one. Swarm applies the definition in a mount only
 // on a node that has no volume of that name yet, and reports nothing otherwise.
+import { maskValue } from '../render/secrets/secret-values.ts';
 import type { Desired } from '../state/desired.ts';
 import { listConstraints, listEligibleNodes } from './constraints.ts';
-import { maskValue } from './mask-spec.ts';
 import { type Labels, NAMESPACE_LABEL, type ObservedSwarm, type ServiceSpec, type SwarmNode } from './objects.ts';
 import { listStackServices } from './stack-objects.ts';
 import { getDriverConfig, listVolumeMounts, mountsVolume } from './volume-placement.ts';

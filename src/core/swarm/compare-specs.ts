@@ -1,16 +1,14 @@
 // Compares a desired service spec, whose secrets are masked, with an observed one, whose secrets are not.
+
 import type { FieldChange } from '../diff/change.ts';
-import { classifyValue } from '../render/secrets/private-values.ts';
+import { isPlainSetting } from '../render/secrets/private-values.ts';
+import { displayField, HIDDEN, maskValue } from '../render/secrets/secret-values.ts';
 import type { ImagePin } from '../state/image-pin.ts';
 import { runsImage } from './images.ts';
-import { maskValue } from './mask-spec.ts';
 import type { ObservedSwarm, ServiceSpec } from './objects.ts';
 import { flattenSpec } from './spec-fields.ts';
 
 const MASK = /^~[0-9a-f]{12}$/;
-const FREE_TEXT =
-  /^(?:environment|labels|deploy\.labels|command|entrypoint|healthcheck\.test)\.|\.(?:options|driver_opts)\./;
-const SECRET_NAME = /pass|pwd|secret|token|key|credential|auth|private|dsn|url/i;
 /** The cluster has IDs for these networks, but does not list them. */
 const PREDEFINED_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge']);
 
@@ -39,20 +37,21 @@ export function compareSpecs({ desired, observed, applied, pin, swarm, salt }: S
     if (path === 'image' && runsImage(before ?? '', after ?? '', pin)) continue;
     if (path !== 'image' && matches(after, before)) continue;
     const isPublic = (value: string): boolean =>
-      !isMasked && !MASK.test(known?.get(path) ?? '') && (known?.get(path) === value || isSetting(path, value));
+      !isMasked && !MASK.test(known?.get(path) ?? '') && (known?.get(path) === value || isPlainSetting(path, value));
     const image = path === 'image' && pin && !after?.includes('@') ? `${after}@${pin.id}` : undefined;
     changes.push({
       path,
-      before: before === undefined ? null : isPublic(before) ? before : '(secret)',
-      after: after === undefined ? null : isMasked ? '(secret)' : (image ?? after),
+      before:
+        before === undefined
+          ? null
+          : isPublic(before)
+            ? displayField(path, before, Object.fromEntries(actual))
+            : HIDDEN,
+      after: after === undefined ? null : displayField(path, image ?? after, Object.fromEntries(wanted)),
     });
   }
   return changes;
 }
-
-/** An operator may have put a secret into any free text, and no redaction knows that value. */
-const isSetting = (path: string, value: string): boolean =>
-  !FREE_TEXT.test(path) || (!SECRET_NAME.test(path) && classifyValue('', value) === 'none');
 
 /** The cluster stores the ID of each network that a spec names. */
 export function withNetworkNames(observed: ServiceSpec, desired: ServiceSpec, swarm: ObservedSwarm): ServiceSpec {

@@ -1,7 +1,9 @@
 // Replaces the values in a service spec that may be secrets with salted digests.
-import { digestParts } from '../render/content-digests.ts';
-import { mayBeSecret, SECRET_NAME } from '../render/desired.ts';
+
+import { mayBeSecret } from '../render/desired.ts';
 import { buildWordPattern } from '../render/secrets/private-values.ts';
+import { STORED_AS_DIGEST } from '../render/secrets/secret-names.ts';
+import { maskValue } from '../render/secrets/secret-values.ts';
 import { NAMESPACE_LABEL, type ServiceSpec } from './objects.ts';
 
 export interface Masking {
@@ -23,8 +25,6 @@ const PLAIN_FIELDS: ReadonlySet<string> = new Set([
 /** The maps whose keys the user chooses. */
 const USER_MAPS: ReadonlySet<string> = new Set(['Labels', 'Options', 'DriverOpts', 'Sysctls']);
 
-export const maskValue = (salt: string, text: string): string => `~${digestParts(salt, text).slice(0, 12)}`;
-
 function splitVariable(entry: string): readonly [name: string, value: string | null] {
   const index = entry.indexOf('=');
   return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
@@ -45,13 +45,13 @@ export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }
     if (typeof value === 'string') {
       if (field !== 'Env') return mask(value);
       const [name, text] = splitVariable(value);
-      return text === null ? name : `${name}=${mask(text, SECRET_NAME.test(name))}`;
+      return text === null ? name : `${name}=${mask(text, STORED_AS_DIGEST.field.test(name))}`;
     }
     if (Array.isArray(value)) return value.map((item) => walk(field, item));
     if (typeof value !== 'object' || value === null) return value;
     if (!USER_MAPS.has(field)) return mapValues(value, walk);
     return mapValues(value, (key, text) =>
-      key === NAMESPACE_LABEL ? text : mask(String(text), field !== 'Labels' && SECRET_NAME.test(key)),
+      key === NAMESPACE_LABEL ? text : mask(String(text), field !== 'Labels' && STORED_AS_DIGEST.field.test(key)),
     );
   };
   return walk('', spec) as ServiceSpec;

@@ -3,7 +3,8 @@
 import { resolve } from 'node:path';
 import { type ComposeProject, listMounts, listServiceFiles } from '../compose/project.ts';
 import type { FieldChange } from '../diff/change.ts';
-import { classifyValue } from '../render/secrets/private-values.ts';
+import { isPlainSetting } from '../render/secrets/private-values.ts';
+import { displayField, HIDDEN } from '../render/secrets/secret-values.ts';
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { flattenSettings, ITEM_SEPARATOR, type RunningSettings, readServiceSettings } from './settings.ts';
@@ -21,10 +22,6 @@ export interface Successor {
   /** The service's image, under whatever name, is the one that the container runs. */
   readonly hasSameImage: boolean;
 }
-
-const MASK = '(secret)';
-const FREE_TEXT = /^(?:environment\.|labels\.|command$|entrypoint$|healthcheck\.)/;
-const SECRET_NAME = /pass|pwd|secret|token|key|credential|auth|private|dsn|url|salt|(?:\b|_)(?:pw|pin)$/i;
 
 export function compareContainer(
   container: ObservedContainer,
@@ -81,12 +78,11 @@ function addResources(fields: Map<string, string>, { restart, memoryBytes, nanoC
 /** No redaction knows the values of a running container, so free text is shown only if it is recognizably a setting. */
 function maskField({ fields }: DesiredService, { path, before, after }: FieldChange): FieldChange {
   const isSecret = Object.entries(fields).some(
-    ([key, value]) => value.startsWith('~') && (key === path || key.startsWith(`${path}.`)),
+    ([key, value]) => (key === path || key.startsWith(`${path}.`)) && displayField(key, value, fields) === HIDDEN,
   );
-  const isSetting = !FREE_TEXT.test(path) || (!SECRET_NAME.test(path) && classifyValue('', before ?? '') === 'none');
   const mask = (value: string | null, isHidden: boolean): string | null =>
-    value === '' ? '""' : value !== null && isHidden ? MASK : value;
-  return { path, before: mask(before, isSecret || !isSetting), after: mask(after, isSecret) };
+    value === '' ? '""' : value !== null && isHidden ? HIDDEN : value;
+  return { path, before: mask(before, isSecret || !isPlainSetting(path, before ?? '')), after: mask(after, isSecret) };
 }
 
 export interface MountChange {

@@ -1,5 +1,6 @@
 // Finds the risks that `windlass plan` and the plan of a pull request have in common.
 
+import { parseEscapedProject } from '../../core/compose/project.ts';
 import { listHostAccess } from '../../core/host-access/compose-access.ts';
 import { describeHostAccess } from '../../core/host-access/host-access.ts';
 import { listJobAccess } from '../../core/host-access/job-access.ts';
@@ -28,7 +29,7 @@ export function listAccess({ stateDir }: Dependencies['settings'], revision: Mod
   const folders = [getTreeDir(stateDir, stack), getDecryptedDir(stateDir, stack)];
   if (overlay) folders.push(`${overlay.directory}/${overlay.projectPath}`.replace(/\/$/, ''));
   return [
-    ...listHostAccess(JSON.parse(revision.modelText), { project, folders }),
+    ...listHostAccess(parseEscapedProject(revision.modelText), { project, folders }),
     ...listJobAccess(listContainerJobs(revision), projectDir, { project, folders }),
   ].map(describeHostAccess);
 }

@@ -1,15 +1,16 @@
 // Prepares a resolved Compose project for display by masking secret tokens and secret values.
 import { parseEscapedProject } from '../../core/compose/project.ts';
 import { getAt } from '../../core/json.ts';
+import { displayField, HIDDEN } from '../../core/render/secrets/secret-values.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Desired } from '../../core/state/desired.ts';
 
 /** Returns the project as JSON data. Variables and build arguments that are masked in `desired` become `(secret)`. */
 export function maskModel(text: string, desired: Desired, redact: (text: string) => string): unknown {
-  const model = redactValues(parseEscapedProject(replaceTokens(text, () => '(secret)')), redact);
+  const model = redactValues(parseEscapedProject(replaceTokens(text, () => HIDDEN)), redact);
   for (const service of desired.services)
     for (const [path, value] of Object.entries(service.fields)) {
-      if (!value.startsWith('~')) continue;
+      if (displayField(path, value) !== HIDDEN) continue;
       maskField(getAt(model, ['services', service.name]), path);
     }
   return model;
@@ -29,7 +30,7 @@ function maskField(node: unknown, path: string): void {
   const object = node as Record<string, unknown>;
   if (path in object) {
     // An empty value hides nothing, and a mask would make a missing password look present.
-    if (typeof object[path] !== 'object' && object[path] !== '') object[path] = '(secret)';
+    if (typeof object[path] !== 'object' && object[path] !== '') object[path] = HIDDEN;
     return;
   }
   for (let dot = path.indexOf('.'); dot > 0; dot = path.indexOf('.', dot + 1))

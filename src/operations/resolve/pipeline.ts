@@ -10,6 +10,7 @@ import { buildDesired } from '../../core/render/desired.ts';
 import { extractEnvironment } from '../../core/render/label-override.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { maskFields } from '../../core/render/secrets/private-values.ts';
+import { REDACTED_EVERYWHERE } from '../../core/render/secrets/secret-names.ts';
 import { findSecretValues, isSecretValue } from '../../core/render/secrets/secret-values.ts';
 import { substituteSecrets } from '../../core/render/secrets/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
@@ -41,7 +42,7 @@ export async function runPipeline(
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
   for (const [name, value] of Object.entries(declaration.environment))
-    if (isSecretValue(name, value)) resolution.hide(value);
+    if (isSecretValue(name, value, REDACTED_EVERYWHERE)) resolution.hide(value);
   const declared: ProjectContext = {
     ...identity,
     stack: stack.name,
@@ -80,7 +81,7 @@ export async function runPipeline(
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
   const text = substituteSecrets(context, closed, open);
-  for (const value of findSecretValues(parseEscapedProject(text))) resolution.hide(value);
+  for (const value of findSecretValues(parseEscapedProject(text), REDACTED_EVERYWHERE)) resolution.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
   const unmasked = buildDesired(

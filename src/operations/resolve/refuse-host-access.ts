@@ -1,5 +1,7 @@
 // Refuses what a confined stack declares beyond its own containers, volumes and folder.
+
 import { basename, join } from 'node:path';
+import { parseEscapedProject } from '../../core/compose/project.ts';
 import { listHostAccess } from '../../core/host-access/compose-access.ts';
 import { describeHostAccess, type HostAccess } from '../../core/host-access/host-access.ts';
 import { listJobAccess } from '../../core/host-access/job-access.ts';
@@ -35,7 +37,7 @@ export function refuseHostAccess(resolution: Resolution, context: ProjectContext
     if (policy.isUnknown?.(access.description)) return;
     resolution.block({ ...refuse(describeHostAccess(access)), ...(place && { place }) });
   };
-  for (const access of listHostAccess(JSON.parse(model), boundary))
+  for (const access of listHostAccess(parseEscapedProject(model), boundary))
     block(access, resolution.sources.locate(access.key));
   for (const job of listContainerJobs(resolution)) {
     const file = resolution.stack.files.find(({ path }) => basename(path) === `${job.name}.job.yaml`)?.path;

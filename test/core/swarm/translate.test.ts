@@ -1,9 +1,11 @@
 // The translation of a stack for Swarm, from its files to specs, digests and diagnostics.
 // test/integration/swarm-specs.test.ts compares the specs with those of the real `docker stack deploy`.
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { listAmbiguousVariables } from '../../../src/core/render/interpolation.ts';
+import { maskValue } from '../../../src/core/render/secrets/secret-values.ts';
 import { encodeToken } from '../../../src/core/render/secrets/token.ts';
-import { maskSpec, maskValue } from '../../../src/core/swarm/mask-spec.ts';
+import { maskSpec } from '../../../src/core/swarm/mask-spec.ts';
 import { checkSwarmProject } from '../../../src/core/swarm/translate/check-project.ts';
 import { translateService } from '../../../src/core/swarm/translate/service.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

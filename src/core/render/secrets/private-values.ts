@@ -1,6 +1,8 @@
 // Decides how to hide a value from a host env file or an encrypted one. Every value is secret unless it is recognizably a setting.
-import { createHash } from 'node:crypto';
+
 import type { Desired } from '../../state/desired.ts';
+import { MAYBE_SECRET, STORED_AS_DIGEST } from './secret-names.ts';
+import { maskValue } from './secret-values.ts';
 
 /** `redact` removes a value from all text. `mask` hides only the fields that hold it, because it is short enough to occur by chance. */
 export type Protection = 'none' | 'mask' | 'redact';
@@ -10,7 +12,6 @@ const COMMON_WORDS = new Set(
   trace debug info warn warning error json text prod production staging development test latest stable main alpine http https
   postgres postgresql mysql mariadb sqlite redis mongo database root admin user password secret`.split(/\s+/),
 );
-const SECRET_NAME = /pass|pwd|secret|token|key|credential|salt|(?:^|_)(?:pw|pin)$/i;
 const SETTING_NAME = /^COMPOSE_(?:PROJECT_NAME|FILE|PROFILES)$|(?:^|_)(?:IMAGE|TAG|VERSION|NETWORK)$/;
 const PATH_NAME = /(?:DIR|DIRECTORY|FOLDER|ROOT|LOCATION|FILE)$/;
 const HOST_PATH =
@@ -25,13 +26,20 @@ const SETTING_SHAPES = [
 
 export function classifyValue(name: string, value: string): Protection {
   if (value.length < 4 || COMMON_WORDS.has(value.toLowerCase()) || HOST_PATH.test(value)) return 'none';
-  if (SECRET_NAME.test(name)) return value.length < 6 ? 'mask' : 'redact';
+  if (STORED_AS_DIGEST.privateValue.test(name)) return value.length < 6 ? 'mask' : 'redact';
   if (SETTING_SHAPES.some((shape) => shape.test(value)) || (PATH_NAME.test(name) && value.startsWith('/')))
     return 'none';
   // The name alone proves nothing, but plans must show the images and networks that such variables select.
   if (SETTING_NAME.test(name)) return 'mask';
   return value.length < (/^[a-z]+$/i.test(value) ? 8 : 6) ? 'mask' : 'redact';
 }
+
+/** An operator may have put a secret into any free text of a running service, and no redaction knows that value. */
+export const isPlainSetting = (path: string, value: string): boolean =>
+  !/^(?:environment|(?:deploy\.)?labels|command|entrypoint|healthcheck\.test)\b|\.(?:options|driver_opts)\./.test(
+    path,
+  ) ||
+  (!MAYBE_SECRET.test(path) && classifyValue('', value) === 'none');
 
 /** The value, its spelling in Compose's output, and the parts that appear alone: a URL's password, or one argument of a command. */
 export function listSecretForms(value: string): string[] {
@@ -56,9 +64,7 @@ export function maskFields(desired: Desired, values: readonly string[], salt: st
   const pattern = buildWordPattern(values.map((value) => value.replaceAll('$', '$$$$')));
   if (pattern === null) return desired;
   const mask = ([path, text]: [string, string]): [string, string] =>
-    FREE_TEXT_FIELD.test(path) && pattern.test(text)
-      ? [path, `~${createHash('sha256').update(`${salt}\0${text}\0`).digest('hex').slice(0, 12)}`]
-      : [path, text];
+    FREE_TEXT_FIELD.test(path) && pattern.test(text) ? [path, maskValue(salt, text)] : [path, text];
   return {
     ...desired,
     services: desired.services.map((service) => ({

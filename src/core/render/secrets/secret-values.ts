@@ -1,21 +1,34 @@
-// Detects secret values by their variable names, so that they can be masked wherever they appear.
-// Short values and plain words are skipped, because masking them would hide unrelated text.
+// Detects secret values by their variable names, and masks them in stored and printed fields.
 import type { ComposeProject } from '../../compose/project.ts';
+import { digestParts } from '../content-digests.ts';
+import { MAYBE_SECRET, REDACTED_EVERYWHERE, STORED_AS_DIGEST } from './secret-names.ts';
 
-const SECRET_NAME = /pass(word|wd|phrase)?$|password|secret|token$|api_?key|private_?key|credential/i;
+export const HIDDEN = '(secret)';
 const MIN_LENGTH = 8;
 const MIN_WORD_LENGTH = 12;
 
-/** Whether the variable's value should be redacted. Paths and short plain words are not. */
-export function isSecretValue(name: string, value: string): boolean {
-  if (!SECRET_NAME.test(name) || value.length < MIN_LENGTH || value.startsWith('/')) return false;
+/** Paths, short values and short plain words are no secrets, because masking them would hide unrelated text. */
+export function isSecretValue(name: string, value: string, names = STORED_AS_DIGEST.value): boolean {
+  if (!names.test(name) || value.length < MIN_LENGTH || value.startsWith('/')) return false;
   return value.length >= MIN_WORD_LENGTH || !/^[a-z]+$/.test(value);
 }
 
-/** Collects the secret values in the environments and build arguments of a resolved project. */
-export function findSecretValues(model: ComposeProject): readonly string[] {
-  const variables = Object.values(model.services).flatMap(({ environment = {}, build }) =>
-    [environment, build?.args ?? {}].flatMap((section) => Object.entries(section)),
+/** Collects the secret values in environments and build arguments. */
+export const findSecretValues = ({ services }: ComposeProject, names?: RegExp): readonly string[] =>
+  Object.values(services)
+    .flatMap(({ environment = {}, build }) => [...Object.entries(environment), ...Object.entries(build?.args ?? {})])
+    .flatMap(([name, value]) => (value && isSecretValue(name, value, names) ? value : []));
+
+/** Returns what is stored in place of a secret. */
+export const maskValue = (salt: string, text: string): string => `~${digestParts(salt, text).slice(0, 12)}`;
+
+const getVariable = (path: string): string => /^(?:environment|build\.args)\.(.*)/.exec(path)?.[1] ?? '';
+
+/** Returns a field as it may be printed. That hides more than storage does. `fields` are those of the same service. */
+export function displayField(path: string, value: string, fields: Readonly<Record<string, string>> = {}): string {
+  if (value === '') return value;
+  const quotesSecret = Object.entries(fields).some(
+    ([other, text]) => value.includes(text) && isSecretValue(getVariable(other), text, REDACTED_EVERYWHERE),
   );
-  return [...new Set(variables.flatMap(([name, value]) => (value && isSecretValue(name, value) ? value : [])))];
+  return value.startsWith('~') || MAYBE_SECRET.test(getVariable(path)) || quotesSecret ? HIDDEN : value;
 }

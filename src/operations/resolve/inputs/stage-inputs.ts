@@ -4,6 +4,7 @@
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { asList } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
@@ -73,7 +74,6 @@ interface ServicePart extends Scope {
 }
 
 const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
-const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
 /** Compose accepts a string in place of a map with only this key. */
 const expandShort = (value: unknown, key: string): Fields =>
   typeof value === 'string' ? { [key]: value } : asMap(value);

@@ -1,6 +1,6 @@
 // Scans a Compose file for the paths that it references and for `x-windlass` settings. It neither interpolates nor
 // merges, because a superset of the files that Compose reads is enough.
-import { asMap } from '../../../json.ts';
+import { asList, asMap } from '../../../json.ts';
 import type { OnFileChange } from '../../../state/desired.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import { isSecretRef, parseMint } from '../../ref.ts';
@@ -43,8 +43,6 @@ export interface ComposeScan {
 
 type YamlMap = Readonly<Record<string, unknown>>;
 
-const asList = (value: unknown): readonly unknown[] =>
-  Array.isArray(value) ? value : value === undefined || value === null ? [] : [value];
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
 
 /** Build contexts and includes that Compose fetches by itself. */

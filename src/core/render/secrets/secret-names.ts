@@ -1,0 +1,25 @@
+// The names that suggest a secret.
+
+/** Broad: it hides one value on output, where a false match costs little. */
+export const MAYBE_SECRET = /pass|pwd|psk|secret|token|key|credential|auth|private|dsn|salt|(?:\b|_)(?:pw|pin|url)$/i;
+
+/** Strict: the variable is the secret itself, unlike `PASSWORD_FILE` or `TOKEN_TTL`. */
+export const SURELY_SECRET =
+  /(?:pass(?:word|wd|phrase)?|pwd|secret|token|(?<!pub_?|public_?)key|salt|(?:^|_)(?:pw|pin))$/i;
+
+/** A name in a configuration file, up to its value. The `*_pass` directives of nginx name an upstream, and Keycloak is a product. */
+export const SECRET_ASSIGNMENT =
+  /(?:(?<!proxy_?|cgi_|uwsgi_|grpc_|by)pass|pwd|pw\b|psk|secret|token|key(?!cloak)|credential|auth|bearer|private|salt|dsn|webhook|identified)[\w.-]*["'\]]*(?:\s*(?:=>|[:=>,(])\s*|\s+|$)/i;
+
+/** These decide which stored fields are digests. Never change them: an upgrade would see each such field as changed. */
+export const STORED_AS_DIGEST = {
+  /** The variable's own field. */
+  field: /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i,
+  /** Every field that contains the variable's value. */
+  value: /pass(word|wd|phrase)?$|password|secret|token$|api_?key|private_?key|credential/i,
+  /** The same for a variable from outside git, even if its value looks like a setting. */
+  privateValue: /pass|pwd|secret|token|key|credential|salt|(?:^|_)(?:pw|pin)$/i,
+} as const;
+
+/** The value is redacted wherever it appears. Other keys than API and private ones are often the names of things. */
+export const REDACTED_EVERYWHERE = new RegExp(`${STORED_AS_DIGEST.value.source}|(?:pwd|salt|_pw)$`, 'i');
