@@ -69,8 +69,8 @@ const SHAPES_BY_NAME: readonly (readonly [Shape, RegExp])[] = [
   ['quantity', /(?:^|_)(?:MEM|MEMORY|INTERVAL|TIMEOUT)(?:_|$)/],
 ];
 
-export const guessShape = (name: string): Shape =>
-  SHAPES_BY_NAME.find(([, pattern]) => pattern.test(name))?.[0] ?? 'text';
+export const guessShape = (name: string, fallback: Shape = 'text'): Shape =>
+  SHAPES_BY_NAME.find(([, pattern]) => pattern.test(name))?.[0] ?? fallback;
 
 /** For a `.env` without an outline: the variables that the Compose files use without a default. */
 export function guessOutline(composeText: string): readonly VariableOutline[] {

@@ -24,6 +24,7 @@ const NEEDS_HOST: Record<string, Record<string, string>> = {
   variables: {
     'compose.yaml': compose(`environment: { A: "\${A:?}" }\nports: ["$ONE:80", "$TWO:81"]\nvolumes: ["$DATA:/data"]`),
   },
+  shaped: { 'compose.yaml': compose('ports: ["$BIND_IP:$ONE:80"]\nstop_grace_period: $STOP_TIMEOUT') },
   secret: { 'compose.yaml': compose('secrets: [key]', 'secrets: { key: { file: ./key.txt } }') },
   outside: { 'compose.yaml': compose('volumes: ["../../../shared:/shared"]') },
   swarm: { 'compose.yaml': compose('volumes: ["./app.conf:/app.conf:ro"]'), 'stack.yaml': stack('runtime: swarm') },

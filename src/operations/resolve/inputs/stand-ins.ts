@@ -1,5 +1,7 @@
 // Lets a check in CI resolve a stack without the controller's host: the variables and env files that git lacks get
 // stand-ins, so that Compose still reaches the mistakes behind them.
+import { guessShape, type Shape } from '../../../core/preview/env-outline.ts';
+import { Placeholders } from '../../../core/preview/placeholders.ts';
 import { findUnset, interpolate } from '../../../core/render/interpolation.ts';
 import type { Diagnostic } from '../../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
@@ -11,10 +13,7 @@ import type { Declaration } from '../declaration.ts';
 import type { Resolution } from '../resolution.ts';
 import { type StagedInputs, stageInputs } from './stage-inputs.ts';
 
-/** A number passes as a name, a tag, a size and a port. Each variable gets its own, so that no two ports collide. */
-const FIRST_NUMBER = 61_700;
-const NUMBERS = 100;
-const STAND_IN = /617\d\d/;
+const standIns = new WeakMap<LoadedStack, Placeholders>();
 /** Compose gets these from Windlass, or is configured by them. */
 const RESERVED_VARIABLE = /^(?:PATH|HOME|LANG|(?:COMPOSE|DOCKER|LD)_\w*)$/;
 
@@ -29,10 +28,11 @@ export async function addStandIns(
   );
   const names = [...unset].filter((name) => !RESERVED_VARIABLE.test(name));
   const inMounts = new Set(found.unsetMounts.flatMap(({ variables }) => variables));
-  const values = names.map((name, index) => [
-    name,
-    `${inMounts.has(name) ? '/' : ''}${FIRST_NUMBER + (index % NUMBERS)}`,
-  ]);
+  const placeholders = new Placeholders(resolution.stack.name);
+  standIns.set(resolution.stack, placeholders);
+  // A number also passes as a name, a tag and a size.
+  const getShape = (name: string): Shape => (inMounts.has(name) ? 'path' : guessShape(name, 'number'));
+  const values = names.map((name) => [name, placeholders.get(name, getShape(name), '')]);
   const completed = { ...declaration, environment: { ...Object.fromEntries(values), ...declaration.environment } };
   // A variable can be part of a file's name.
   const inputs = names.length === 0 ? found : await stageInputs(resolution, completed);
@@ -73,16 +73,18 @@ export async function tolerateHostInputs(
   for (const diagnostic of diagnostics) {
     const isDoubtful = diagnostic.severity === 'error' && (await mayDependOnHost(deps, stack, diagnostic));
     const note = 'this may depend on files or variables that only the controller has: run `windlass validate` there';
-    results.push(isDoubtful ? { ...diagnostic, severity: 'warning', help: note } : diagnostic);
+    const summary = standIns.get(stack)?.explain(diagnostic.summary) ?? diagnostic.summary;
+    results.push({ ...diagnostic, summary, ...(isDoubtful && { severity: 'warning', help: note }) });
   }
   return results;
 }
 
 async function mayDependOnHost(
   { source }: Dependencies,
-  { files, layout, place: stackPlace }: LoadedStack,
-  { code, summary, place = stackPlace }: Diagnostic,
+  stack: LoadedStack,
+  { code, summary, place = stack.place }: Diagnostic,
 ): Promise<boolean> {
+  const { files, layout } = stack;
   const readText = async (path: string): Promise<string> => {
     const entry = files.find((file) => file.path === path);
     return entry ? Buffer.from(await source.blob(entry.oid, MAX_PROJECT_FILE_BYTES)).toString() : '';
@@ -93,10 +95,10 @@ async function mayDependOnHost(
   if (code === 'COMPOSE_EMPTY') return /\bprofiles\b/.test(await readProject());
   // The remaining patterns are Compose's words.
   if (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary)) return false;
-  if (STAND_IN.test(summary)) return true;
+  if (standIns.get(stack)?.occursIn(summary)) return true;
   if (code !== 'COMPOSE_INVALID') return false;
   if (/no such file|file .* not found|find env file|required variable/.test(summary)) return true;
   // Without a position, any variable may be the cause.
-  if (JSON.stringify(place) === JSON.stringify(stackPlace)) return (await readProject()).includes('$');
+  if (JSON.stringify(place) === JSON.stringify(stack.place)) return (await readProject()).includes('$');
   return ((await readText(place.file)).split('\n')[place.line - 1] ?? '').slice(place.column - 1).includes('$');
 }
