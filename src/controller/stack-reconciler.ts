@@ -5,6 +5,7 @@ import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Outcome } from '../core/status/outcome.ts';
+import { findContinuationTime } from '../core/swarm/paused-updates.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { findRollbackRequester, recordAutomaticRollback } from '../operations/deploy/rollback.ts';
@@ -216,6 +217,11 @@ export class StackReconciler {
     const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
     if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
+    // No event tells that the tasks of a paused update have stayed up for long enough.
+    const proofMs = evaluated
+      ? findContinuationTime(evaluated, ctx.deps.store.attempt(name)) - evaluated.index.observed.atMs
+      : 0;
+    if (proofMs > 0 && Number.isFinite(proofMs)) queue.hintAfter(name, proofMs, 'schedule');
     // A delayed heal has its own timer, so that it neither ends the backoff nor waits for it.
     if (healed.kind === 'after') queue.hintAfter(name, healed.ms, 'schedule');
     if (result.kind === 'backoff' || healed.kind === 'backoff') this.#blockages.set(name, blockage);

@@ -152,7 +152,7 @@ export const FAULTS = {
   },
   UPDATE_PAUSED: {
     retry: 'manual',
-    help: 'Swarm paused the update, and it is not retried; push a fix, run `windlass rollback STACK`, or run `windlass apply STACK` to continue it',
+    help: 'Swarm paused the update, and the controller continues it up to `oneShotAttempts` times if the new tasks stay up; otherwise push a fix, run `windlass rollback STACK`, or run `windlass apply STACK` to continue it',
   },
   SETTLE_TIMEOUT: {
     retry: 'retry',

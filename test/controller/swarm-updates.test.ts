@@ -1,5 +1,5 @@
-// The controller leaves rescheduling and failed updates to Swarm, and never sends a halted update again.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+// The controller leaves rescheduling and failed updates to Swarm, and steps in only where Swarm has given up on good tasks.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CRASHING, SwarmFixture, WEB } from '../operations/runtime/swarm-fixture.ts';
 import { READY } from './node-fleet.ts';
 
@@ -144,4 +144,92 @@ it('does not count the tasks of a dead node, and is Ready again without a deploy
   expect((await shop.evaluate()).health.state).toBe('healthy');
   await shop.until({ shop: READY });
   expect(shop.listCalls()).toEqual([]);
+});
+
+describe('a paused update', () => {
+  const release = (RELEASE: string, replicas = 1) => ({ ...WEB, environment: { RELEASE }, deploy: { replicas } });
+  const listReleases = () => shop.swarm.liveTasks('shop_web').flatMap(({ Spec }) => Spec.ContainerSpec.Env);
+  const isPaused = () => shop.swarm.service('shop_web').UpdateStatus?.State === 'paused';
+
+  async function failUntilPaused(): Promise<void> {
+    shop.world.setBehaviour('shop/web', { kind: 'unhealthy' });
+    while (isPaused()) await shop.wait(250);
+    while (!isPaused()) await shop.wait(250);
+    shop.world.setBehaviour('shop/web', null);
+  }
+
+  it.each([1, 3])('of %d replicas goes on within a deploy that also restarts the database', async (replicas) => {
+    await start({ db: release('1'), web: release('1', replicas) }, 'onFailure: rollback');
+    shop.declare({ db: release('2'), web: release('2', replicas) }, 'onFailure: rollback');
+    await failUntilPaused();
+    await shop.until({ shop: READY });
+    expect(listReleases()).toEqual(Array(replicas).fill('RELEASE=2'));
+    expect(shop.sim.deps.store.runs({ stack: 'shop' }).map(({ outcome }) => outcome)).toEqual([
+      'succeeded',
+      'succeeded',
+    ]);
+  });
+
+  it('goes on after its deploy has failed, also in a new controller', async () => {
+    await start({ web: release('1', 3) });
+    shop.declare({ web: release('2', 3) });
+    await failUntilPaused();
+    await shop.until({ shop: 'False Failed' });
+    await shop.stop();
+    shop.sim.crash();
+    await shop.start();
+    await shop.until({ shop: READY });
+    expect(listReleases()).toEqual(Array(3).fill('RELEASE=2'));
+  });
+
+  it('stays paused if each new task runs for a while and then crashes', async () => {
+    await start({ db: release('1'), web: release('1', 3) });
+    shop.declare({ db: release('2'), web: release('2', 3) });
+    await failUntilPaused();
+    shop.world.setBehaviour('shop/web', { kind: 'exit', code: 1, afterMs: 4_000 });
+    await shop.until({ shop: 'False Failed' });
+    await shop.wait(20_000);
+    expect(shop.listCalls()).toEqual(['update shop_db', 'update shop_web']);
+    expect(listReleases().filter((entry) => entry === 'RELEASE=1')).toHaveLength(2);
+  });
+
+  it('is continued only `oneShotAttempts` times', async () => {
+    await start({ db: release('1'), web: release('1', 4) });
+    shop.declare({ db: release('2'), web: release('2', 4) }, 'oneShotAttempts: 1');
+    await failUntilPaused();
+    await shop.wait(7_000);
+    await failUntilPaused();
+    await shop.wait(30_000);
+    expect(shop.readState('shop')).toBe('False Failed');
+    expect(shop.listCalls()).toEqual(['update shop_db', 'update shop_web', 'update shop_web']);
+  });
+});
+
+describe('a replica that never crashed', () => {
+  it.each([
+    [{ condition: 'none' }, 1],
+    [{ max_attempts: 1 }, 2],
+  ])('is healed once %j allows no task after a lost node', async (restart_policy, losses) => {
+    await start({ web: { ...WEB, deploy: { restart_policy } } });
+    const listWanted = () => shop.swarm.liveTasks('shop_web').filter(({ DesiredState }) => DesiredState === 'running');
+    for (let loss = 0; loss < losses; loss++) {
+      expect(shop.listCalls()).toEqual([]);
+      const node = shop.swarm.nodes.find(({ ID }) => ID === listWanted()[0]?.NodeID);
+      shop.swarm.setNodeState(node?.Description?.Hostname ?? '', 'down');
+      await shop.wait(10_000);
+    }
+    await shop.until({ shop: READY });
+    expect(shop.listCalls()).toEqual(['update shop_web']);
+    expect(listWanted()).toHaveLength(1);
+  });
+
+  it.each([
+    ['on-failure', ['update shop_web']],
+    ['none', []],
+  ])('and exits with 0 under the condition %s is healed unless it may be a job', async (condition, calls) => {
+    await start({ web: { ...WEB, deploy: { restart_policy: { condition } } } });
+    shop.swarm.crashTask(shop.swarm.liveTasks('shop_web')[0]!, 0);
+    await shop.wait(20_000);
+    expect(shop.listCalls()).toEqual(calls);
+  });
 });

@@ -155,14 +155,16 @@ export function stepService(swarm: SimSwarm, service: SimService, nowMs: number)
   }
 
   function mayRestart(task: SwarmTask): boolean {
-    if (task.Status.State === 'shutdown' || isTaskLive(task)) return true;
+    const wasShutDown = task.Status.State === 'shutdown' || isTaskLive(task);
+    if (wasShutDown && (isJob(service) || !isCurrent(task))) return true;
     const policy = service.Spec.TaskTemplate.RestartPolicy;
     const condition = policy?.Condition ?? 'any';
-    if (condition === 'none' || (!hasFailed(task) && (condition === 'on-failure' || isJob(service)))) return false;
+    if (condition === 'none' || (task.Status.State === 'complete' && (condition === 'on-failure' || isJob(service))))
+      return false;
     const attempts = listTasks().filter((other) => getSlot(other) === getSlot(task) && isCurrent(other)).length;
     const maxAttempts = Number(policy?.['MaxAttempts'] ?? 0);
     if (maxAttempts > 0 && attempts > maxAttempts) return false;
-    return nowMs - getChangedAtMs(task) >= Number(policy?.['Delay'] ?? DEFAULT_DELAY_NS) / 1e6;
+    return wasShutDown || nowMs - getChangedAtMs(task) >= Number(policy?.['Delay'] ?? DEFAULT_DELAY_NS) / 1e6;
   }
 
   function setUpdateState(

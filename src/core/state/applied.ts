@@ -76,6 +76,8 @@ export interface Attempt {
   readonly isLimited?: boolean;
   /** By service. Each is stored before its update is sent to the Swarm. */
   readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;
+  /** By service, how often an update that Swarm paused has been continued. */
+  readonly continuations?: Readonly<Record<string, number>>;
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
 

@@ -4,7 +4,7 @@ import type { Role, SentUpdate } from '../state/applied.ts';
 import type { Health, HealthProblem } from '../status/health.ts';
 import { describeHalt, isPaused, isRolledBack } from './halted-updates.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from './objects.ts';
-import { describeTask, listReplicas, type Replica } from './replicas.ts';
+import { describeTask, hasSpecOf, listReplicas, type Replica } from './replicas.ts';
 import { isScheduledJob } from './scheduled-jobs.ts';
 import { getMode, getReplicas } from './spec-fields.ts';
 import { findService } from './stack-objects.ts';
@@ -29,9 +29,12 @@ export interface ServiceHealthInput {
   readonly oneShot: boolean | null;
   readonly nowMs: number;
   readonly sent?: SentUpdate | undefined;
+  /** Set if a paused update fails only once its new tasks keep failing. */
+  readonly awaitsProof?: boolean;
 }
 
-export function assessService({ swarm, service, key, oneShot, nowMs, sent }: ServiceHealthInput): ServiceHealth {
+export function assessService(input: ServiceHealthInput): ServiceHealth {
+  const { swarm, service, key, oneShot, nowMs, sent } = input;
   const mustComplete = oneShot === true || getMode(service.Spec).endsWith('-job');
   const replicas = listReplicas(swarm, service, nowMs);
   const find = (state: Replica['state']): Replica | undefined => replicas.find((replica) => replica.state === state);
@@ -79,16 +82,17 @@ export function assessService({ swarm, service, key, oneShot, nowMs, sent }: Ser
     const ended = unready.find(({ state }) => state === 'abandoned' || state === 'completed');
     if (ended) return report('failed', classifyFailure(ended.task, mustComplete), 'has stopped', ended.task);
   }
-  if (isStuck || (isPaused(service) && failure && !mustComplete))
-    return result('failed', describeHalt(swarm, service, key, 'UPDATE_PAUSED'));
+  const isTrying = ['starting', 'running'].includes(worst?.task.Status.State ?? '');
+  const isLooping = (worst?.failures.length ?? 0) >= CRASH_LOOP_FAILURES && !isTrying && !isUpdating;
+  if (isStuck || (isPaused(service) && failure && !mustComplete)) {
+    const isRetried = !find('abandoned') && !find('completed') && replicas.some(({ task }) => hasSpecOf(task, service));
+    const state = !input.awaitsProof || !isRetried ? 'failed' : isLooping ? 'looping' : 'waiting';
+    return result(state, describeHalt(swarm, service, key, 'UPDATE_PAUSED'));
+  }
   // The reason why the next task cannot be placed matters more than why the last one ended.
   const pending = unready.find(({ task }) => task.Status.State === 'pending' && task.Status.Err);
   if (pending) return report('waiting', 'SETTLE_TIMEOUT', count, pending.task);
-  if (worst && failure) {
-    const isTrying = ['starting', 'running'].includes(worst.task.Status.State);
-    const isLooping = worst.failures.length >= CRASH_LOOP_FAILURES && !isTrying && !isUpdating;
-    return report(isLooping ? 'looping' : 'waiting', classifyFailure(failure, mustComplete), count, failure);
-  }
+  if (failure) return report(isLooping ? 'looping' : 'waiting', classifyFailure(failure, mustComplete), count, failure);
   const starting = unready.filter(({ state }) => state === 'starting').map(({ task }) => task);
   const task = starting.find(({ Status }) => Status.Err) ?? starting[0];
   if (replicas.length === 0 && getReplicas(service.Spec) === null)
@@ -106,6 +110,7 @@ export function assessSwarmHealth(
   input: Pick<DiffInput, 'desired' | 'applied' | 'index' | 'isReverting'>,
   swarm: ObservedSwarm,
   sentUpdates?: Readonly<Record<string, SentUpdate>>,
+  awaitingProof: readonly string[] = [],
 ): Health {
   const { desired, applied, index } = input;
   const roles: Record<string, Role> = {};
@@ -124,7 +129,8 @@ export function assessSwarmHealth(
       return { state: 'healthy', problem: null, role, ready: 0 };
     }
     const nowMs = index.observed.atMs;
-    const health = assessService({ swarm, service, key, oneShot, nowMs, sent: sentUpdates?.[key] });
+    const awaitsProof = awaitingProof.includes(key);
+    const health = assessService({ swarm, service, key, oneShot, nowMs, sent: sentUpdates?.[key], awaitsProof });
     const wasServer = applied?.desired.digest === desired.digest && applied.roles[key] === 'running';
     const isUnexplained = health.role === 'completed' && wasServer && oneShot === null;
     if (isUnexplained) unexplainedExits.push(key);

@@ -1,7 +1,8 @@
 // Works out the state of each replica of a Swarm service from its tasks and their history.
+import { listConstraints, listEligibleNodes } from './constraints.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask, TaskSpec } from './objects.ts';
 import { flattenTaskSpec, getMode } from './spec-fields.ts';
-import { hasEnded, isLive, isOnReadyNode, listTasks } from './stack-objects.ts';
+import { hasEnded, isLive, isOnDownNode, isOnReadyNode, listTasks } from './stack-objects.ts';
 
 /** A task that ends sooner than this after its creation counts towards a crash loop. */
 const SHORT_LIFE_MS = 120_000;
@@ -12,7 +13,7 @@ export interface Replica {
   /**
    * - `outdated`: it has an earlier spec.
    * - `unproven`: it runs, but not yet for longer than the tasks that failed before it.
-   * - `abandoned`: it ended, and its restart policy starts no other task.
+   * - `abandoned`: it ended or lost its node, and its restart policy starts no other task.
    */
   readonly state: 'running' | 'completed' | 'outdated' | 'starting' | 'unproven' | 'abandoned';
   /** The newest task that is live, or else the newest of all. */
@@ -38,6 +39,10 @@ export const hasFailed = ({ Status }: SwarmTask): boolean => Status.State === 'f
 
 export const getLifetimeMs = (task: SwarmTask): number =>
   Date.parse(task.Status.Timestamp) - Date.parse(task.CreatedAt);
+
+/** How long a task must run to show that it does not end as the one before it did. */
+export const getProbationMs = (failed: SwarmTask | undefined): number =>
+  failed && getLifetimeMs(failed) < SHORT_LIFE_MS ? getLifetimeMs(failed) + PROBATION_MS : 0;
 
 export function listReplicas(swarm: ObservedSwarm, service: SwarmService, nowMs: number): readonly Replica[] {
   const isGlobal = getMode(service.Spec).startsWith('global');
@@ -72,7 +77,9 @@ function assessSlot({ swarm, service, nowMs, isCurrent }: SlotContext, tasks: re
   const hasExited = (task: SwarmTask): boolean => hasFailed(task) || task.Status.State === 'complete';
   const live = tasks.filter(isLive);
   const task = live[0] ?? tasks[0];
-  if (!task || (live.length === 0 && !hasExited(task))) return null;
+  if (!task) return null;
+  if (live.length === 0 && !hasExited(task))
+    return isOfThisRun(task) && isDropped(swarm, service, task) ? { state: 'abandoned', task, failures: [] } : null;
   const ended = tasks.filter(hasEnded);
   const streakEnd = ended.findIndex(
     (old, index) => !hasExited(old) || !isOfThisRun(old) || (index > 0 && getLifetimeMs(old) > SHORT_LIFE_MS),
@@ -94,9 +101,23 @@ function assessSlot({ swarm, service, nowMs, isCurrent }: SlotContext, tasks: re
   if (task.Status.State !== 'running' || !isOnReadyNode(swarm, task)) return replica('starting');
   const [last] = failures;
   const isSuspect = failures.length > 1 || service.UpdateStatus?.State === 'paused';
-  const probationMs = last && isSuspect && getLifetimeMs(last) < SHORT_LIFE_MS ? getLifetimeMs(last) + PROBATION_MS : 0;
+  const probationMs = isSuspect ? getProbationMs(last) : 0;
   const isUnproven = probationMs > 0 && nowMs - Date.parse(task.CreatedAt) < probationMs;
   return replica(isUnproven ? 'unproven' : 'running');
+}
+
+/**
+ * Whether Swarm has shut the slot's last task down for good. It applies the restart policy to a task whose node is drained
+ * or lost as it does to one that crashed, and would have created a successor in the same transaction.
+ */
+function isDropped(swarm: ObservedSwarm, { Spec }: SwarmService, task: SwarmTask): boolean {
+  const { RestartPolicy } = Spec.TaskTemplate;
+  const mode = getMode(Spec);
+  const isLimited = RestartPolicy?.Condition === 'none' || Boolean(RestartPolicy?.['MaxAttempts']);
+  if (!isLimited || mode.endsWith('-job') || task.DesiredState !== 'shutdown') return false;
+  if (mode === 'replicated') return hasEnded(task) || isOnDownNode(swarm, task);
+  const node = listEligibleNodes(swarm.nodes, listConstraints(Spec)).find(({ ID }) => ID === task.NodeID);
+  return hasEnded(task) && node?.Spec.Availability === 'active';
 }
 
 /** Describes why a task does not run, with the node that reported it. */
@@ -106,6 +127,8 @@ export function describeTask(swarm: ObservedSwarm, task: SwarmTask): string {
   const place = task.NodeID ? ` on node ${node?.Description?.Hostname ?? task.NodeID}` : '';
   if (!hasEnded(task) && task.NodeID && !isOnReadyNode(swarm, task))
     return `a task is${place}, which is ${node?.Status.State ?? 'no longer in the cluster'}`;
-  const event = { complete: 'exited with code 0', failed: 'failed', rejected: 'was rejected' }[State] ?? `is ${State}`;
+  const event =
+    { complete: 'exited with code 0', failed: 'failed', rejected: 'was rejected', shutdown: 'was shut down' }[State] ??
+    `is ${State}`;
   return `a task ${event}${place}${Err ? `: ${Err}` : ''}`;
 }

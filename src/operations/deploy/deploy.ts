@@ -332,6 +332,7 @@ function recordStart(
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.
     ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
+    ...(isRetry && before.continuations ? { continuations: before.continuations } : {}),
     lastFault: null,
   });
   const recorder = new RunRecorder(run.deps, evaluated.name);

@@ -9,6 +9,7 @@ import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import { getLimitedFault } from '../../core/status/limited-attempts.ts';
 import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
+import { findContinuationTime } from '../../core/swarm/paused-updates.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { determineDeployOperation, hasChangedPrePhase } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
@@ -50,6 +51,7 @@ export function collectStackFacts(
   const isDrift = diff.situation === 'drift';
   const isRejoin = isDrift && followsOtherDeploy(deps, evaluated);
   const hasRecovered = diff.changes.length === 0 && evaluated.health.state === 'healthy';
+  const canContinue = findContinuationTime(evaluated, attempt) <= evaluated.index.observed.atMs;
   const isUnfixed = attempt !== null && isAttemptOf(attempt, evaluated) && !hasChangedPrePhase(evaluated, attempt);
   return {
     nowMs: deps.clock.nowMs(),
@@ -68,7 +70,7 @@ export function collectStackFacts(
       resolved.desired.digest,
     ),
     oneShotFault: getLimitedFault(attempt),
-    haltFault: isUnfixed && !hasRecovered ? getHaltFault(attempt) : null,
+    haltFault: isUnfixed && !hasRecovered && !canContinue ? getHaltFault(attempt) : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
     unreadyDependency,
     windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,

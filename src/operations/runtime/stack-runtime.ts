@@ -46,6 +46,8 @@ export interface StackRuntime {
   observeHealth(stack: EvaluatedStack): Promise<ObservedIndex>;
   /** Returns a function that assesses the successive evaluations of one stack while it settles. */
   watchHealth(): (stack: EvaluatedStack) => Health;
+  /** For a runtime whose updates outlast `apply`: resumes those that have stopped and may go on. Returns whether any did. */
+  continueRollout?(stack: EvaluatedStack, ctx: RunContext): Promise<boolean>;
   /** Reads the end of the log that may explain a problem. It never throws. */
   readLogTail(problem: HealthProblem): Promise<readonly string[]>;
   /** Does what has to wait for the deploy's success, just before that is recorded. */

@@ -60,6 +60,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, payload.stack);
         isCurrent = false;
         confirmStorage(run.deps, evaluated);
+        if (await runtime.continueRollout?.(evaluated, ctx)) continue;
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
         if (health.state === 'failed') throw await createHealthFault(run, evaluated, health.problems);

@@ -1,5 +1,6 @@
 // Sends the changes of a diff to the Swarm. Everything that can fail without harm comes first, and only the services
 // that the diff names are sent.
+
 import type { Change } from '../../../core/diff/change.ts';
 import { Fault } from '../../../core/fault.ts';
 import { formatActivity } from '../../../core/plan/format.ts';
@@ -15,7 +16,6 @@ import {
   hasStatusOf,
   isPaused,
   isRolledBack,
-  toSentUpdate,
 } from '../../../core/swarm/halted-updates.ts';
 import { runsImage } from '../../../core/swarm/images.ts';
 import type { Transition } from '../../../core/swarm/leaving-writers.ts';
@@ -32,11 +32,12 @@ import { createFiles } from './files.ts';
 import { assertWritersReachable, stopLeavingWriters } from './leaving-writers.ts';
 import { RegistryImages } from './registry-images.ts';
 import { waitForRemovedTasks } from './remove.ts';
+import { countContinuation, recordSentUpdate } from './sent-updates.ts';
 import { updateService } from './update-service.ts';
 import { applyVolumeOwners } from './volume-owners.ts';
 
 export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ctx: RunContext): Promise<void> {
-  const { swarm, store } = deps;
+  const { swarm } = deps;
   const { signal } = ctx;
   const { desired } = stack.resolved;
   const { changes } = stack.diff;
@@ -109,14 +110,9 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
       continue;
     }
     beginChange(change);
+    if (change.cause === 'update-paused') countContinuation(deps, stack, change.service);
     const edit = (service: SwarmService): ServiceSpec => {
-      const attempt = store.attempt(stack.name);
-      // Without this record, a rollback during a crash would look like an update that was never sent.
-      if (attempt && isAttemptOf(attempt, stack))
-        store.putAttempt({
-          ...attempt,
-          sentUpdates: { ...attempt.sentUpdates, [change.service]: toSentUpdate(service) },
-        });
+      recordSentUpdate(deps, stack, change.service, service);
       return keepTasks(spec, service.Spec, observed, change.repair === 'start');
     };
     await updateService(swarm, live, edit, signal);
@@ -130,7 +126,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
 
 /**
  * Resuming an update whose tasks still fail takes another healthy replica down, so a commit that changes other services
- * must not do it. A retry of the same desired state is the operator's decision.
+ * must not do it. A retry of the same desired state is the operator's decision, or follows the proof of the new tasks.
  */
 function mustStayPaused(
   { store, clock }: Dependencies,

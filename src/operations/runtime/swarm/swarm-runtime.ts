@@ -20,6 +20,7 @@ import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.t
 import { applyChanges } from './apply.ts';
 import { returnServicesToNode } from './data/return-to-node.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
+import { assessRollout, continuePausedUpdates } from './sent-updates.ts';
 import { updateService } from './update-service.ts';
 import { waitForTasks } from './wait-for-tasks.ts';
 
@@ -79,7 +80,11 @@ export class SwarmRuntime implements StackRuntime {
 
   /** The cluster keeps the history of each replica, so one observation tells all. */
   watchHealth(): (stack: EvaluatedStack) => Health {
-    return ({ health }) => health;
+    return (stack) => assessRollout(this.#deps, stack);
+  }
+
+  continueRollout(stack: EvaluatedStack, ctx: RunContext): Promise<boolean> {
+    return continuePausedUpdates(this.#deps, stack, ctx);
   }
 
   async readLogTail({ taskId }: HealthProblem): Promise<readonly string[]> {
