@@ -1,9 +1,11 @@
 // Heals what can be healed while a stack's deploy has failed or some of its containers are deliberately stopped.
+
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import { formatChange } from '../core/plan/format.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
+import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
 import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
 import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
@@ -53,6 +55,17 @@ export class PartialHealer {
     if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
     const heals = planHealsAfterFailure(ctx, name, { applied, newer }, grace?.services ?? new Set());
     return this.#apply(name, heals, trigger);
+  }
+
+  /** Starts the services that a deploy has stopped. They are no drift, so only a hold prevents it. */
+  async abandonStops(name: string, blocked: Parameters<typeof abandonStops>[2], index: ObservedIndex): Promise<void> {
+    const { ctx, deps, revision, reporter, abort } = this.#scope;
+    if (!deps.store.attempt(name)?.stopped) return;
+    const stack = this.#findSettings(name);
+    if (stack ? revision.blocksHeal(stack) : deps.store.holds(name).length > 0) return;
+    await abandonStops(ctx, name, blocked, index, abort).catch((error: unknown) =>
+      reporter.logError(name, `cannot start the stopped services: ${asFault(error, 'ENGINE_REFUSED').message}`),
+    );
   }
 
   async #apply(name: string, heals: readonly EvaluatedStack[], trigger: string): Promise<void> {

@@ -216,6 +216,7 @@ export class StackReconciler {
     const mayHeal = drifted && !revision.findHold(drifted.stack, run.restoring);
     const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
     if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
+    await this.#partialHealer.abandonStops(name, blockage, index);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
     // No event tells that the tasks of a paused update have stayed up for long enough.
     const proofMs = evaluated

@@ -314,7 +314,7 @@ export const FAULTS = {
   },
   HOOK_FAILED: {
     retry: 'retry',
-    help: 'fix the cause of the failed action; to get a deploy past it, remove it in git or give it `on_failure: continue`; a manual run must be repeated manually',
+    help: 'read the log of the failed action, and fix the action or the service that it needs; a manual run must be repeated manually',
   },
   RESTORE_FAILED: {
     retry: 'manual',

@@ -1,6 +1,6 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
 import { getErrorMessage } from '../core/fault.ts';
-import { type HookAction, isWait } from '../core/hook/action.ts';
+import { type ActionOf, type HookAction, isWait } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
@@ -92,6 +92,8 @@ export class ActionRunner {
         return this.#finish(action, failed(interrupted.message), log, { attempt, startedAtMs });
       attempt++;
     }
+    const ended = action.kind === 'job' && this.#session.state.services && (await this.#startDependencies(action, log));
+    if (ended) return this.#finish(action, ended, log, { attempt: 0, startedAtMs });
     for (;;) {
       this.#session.update({ current: { id, attempt, startedAtMs } });
       this.#session.save();
@@ -116,6 +118,25 @@ export class ActionRunner {
       log.resetSignals();
       attempt++;
     }
+  }
+
+  /** This uses neither the job's timeout nor one of its attempts. Returns an outcome if the job must not run any more. */
+  async #startDependencies(action: ActionOf<'job'>, log: ActionLog): Promise<ActionOutcome | null> {
+    const { state, signal, deps } = this.#session;
+    if (!state.services || !deps.startDependencies) return null;
+    const superseded = this.#waitsEnded.signal;
+    const note = (line: string): void => {
+      this.#session.note(line);
+      log.note(`(${line})`);
+    };
+    try {
+      const started = await deps.startDependencies({ action, state, signal, superseded, note });
+      this.#session.update({ services: { ...state.services, started: [...state.services.started, ...started] } });
+    } catch (error) {
+      if (!signal.aborted && !superseded.aborted)
+        note(`cannot start the dependencies of ${action.name}: ${getErrorMessage(error)}`);
+    }
+    return signal.aborted || superseded.aborted ? this.#cancel(superseded) : null;
   }
 
   #label(action: HookAction): string {

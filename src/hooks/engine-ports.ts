@@ -2,9 +2,11 @@
 
 import { withReplicas } from '../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
+import { listDependencies } from '../core/diff/stages.ts';
 import { Fault } from '../core/fault.ts';
 import { confineJob } from '../core/hook/confine-job.ts';
 import type { HttpCall } from '../core/hook/job.ts';
+import { listJobLinks } from '../core/hook/job-links.ts';
 import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
@@ -159,6 +161,8 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     async startJob({ name, owner, job }, signal) {
       const project = await loadJobProject(stack, job.service, signal);
       const volumes = project.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes;
+      const hasDependencies = listDependencies(project.desired, job.service ?? '').length > 1;
+      const needsLinks = hasDependencies && job.startsDependencies !== false;
       const input = {
         name,
         owner,
@@ -172,6 +176,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         workingDir: job.workingDir,
         environment: await stack.resolveSecrets(job.environment),
         networks: job.networks,
+        ...(needsLinks ? { links: listJobLinks(project.desired, job, await listContainers(null, signal)) } : {}),
         ttlMs: job.ttlMs,
       };
       try {

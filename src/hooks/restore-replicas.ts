@@ -1,5 +1,8 @@
 // Restores the replica counts that a hook run changed. Counts that were changed externally are reported and kept.
+// A service that the deploy is about to replace stays at the count that the run gave it.
+
 import { Fault, getErrorMessage } from '../core/fault.ts';
+import { listKeptStopped } from '../core/hook/kept-stopped.ts';
 import type { UnrestoredService } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, isEngineOutage } from './engine-outage.ts';
@@ -59,7 +62,7 @@ async function restoreService(
   const { clock, ports } = session.deps;
   const captured = session.state.captured[service];
   if (!captured || captured.isReleased) return null;
-  const { count } = captured;
+  const count = Object.hasOwn(listKeptStopped(session.state), service) ? captured.aim : captured.count;
   let found: number | null = null;
   let failure: unknown = null;
 

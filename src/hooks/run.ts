@@ -1,6 +1,8 @@
 // Starts the run of a hook phase, and resumes runs that a crash interrupted.
+
 import type { HookAction } from '../core/hook/action.ts';
 import { compileHookChart } from '../core/hook/compile.ts';
+import { listKeptStopped } from '../core/hook/kept-stopped.ts';
 import { isPrePhase } from '../core/hook/phase.ts';
 import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts';
 import type { HookJournal } from '../ports/hooks.ts';
@@ -20,6 +22,7 @@ export interface HookInput {
   readonly actions: readonly HookAction[];
   /** The outputs of the earlier run that this one continues. */
   readonly outputs?: HookState['outputs'] | undefined;
+  readonly services?: HookState['services'];
   /** Aborts the current action. The run then restores replica counts and ends as `cancelled`. */
   readonly signal?: AbortSignal;
 }
@@ -61,6 +64,7 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     ending: null,
     captured: {},
     outputs: input.outputs ?? {},
+    ...(input.services ? { services: input.services } : {}),
     records: [],
     current: null,
     changed: [],
@@ -121,7 +125,9 @@ export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOpti
     if (ending) return session.end(ending);
     const decision = (await options.decide?.(session.state)) ?? null;
     if (decision) {
+      const hasKeptStopped = Object.keys(listKeptStopped(session.state)).length > 0;
       session.update({ ending: decision.ending });
+      if (hasKeptStopped && !(await restoreReplicaCounts(session, true))) return session.end('restoreFailed');
       return session.end(decision.ending, decision.message);
     }
     return machine();

@@ -1,6 +1,6 @@
 // Holds the state of one hook run and writes it to the journal.
 import { getErrorMessage } from '../core/fault.ts';
-import { flattenActions, type HookAction } from '../core/hook/action.ts';
+import { type ActionOf, flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
 import { type HookState, runKey } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -18,6 +18,15 @@ export interface HookLimits {
 const DEFAULT_LIMITS: HookLimits = { restoreMs: 5 * 60_000, killMs: 60_000 };
 export const INTERRUPTED = 'interrupted by a controller crash';
 
+export interface DependencyRequest {
+  readonly action: ActionOf<'job'>;
+  readonly state: HookState;
+  readonly signal: AbortSignal;
+  /** Aborts when a newer revision arrives. */
+  readonly superseded: AbortSignal;
+  note(line: string): void;
+}
+
 export interface HookDeps {
   /** The ports, bound to the run's stack. */
   readonly ports: HookPorts;
@@ -30,6 +39,8 @@ export interface HookDeps {
   readonly note?: (line: string) => void;
   /** Called after an action's result is stored, so that the caller can stop the sequence before the next action. */
   readonly afterAction?: () => void;
+  /** Brings up what a job of a deploy's pre phase depends on. Returns the services that it tried to start. */
+  readonly startDependencies?: (request: DependencyRequest) => Promise<readonly string[]>;
   readonly limits?: Partial<HookLimits>;
 }
 

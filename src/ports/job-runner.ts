@@ -1,5 +1,6 @@
 // Runs job containers beside a stack. They are found by name and are never part of the desired state.
 // Every call returns only after its work has ended, and throws a Fault on failure.
+import type { JobLink } from '../core/hook/job-links.ts';
 import type { Desired, Model } from '../core/state/desired.ts';
 import type { LogLine } from './container-engine.ts';
 import type { JobState } from './hooks.ts';
@@ -24,6 +25,7 @@ export interface JobInput {
   readonly environment: Readonly<Record<string, string>>;
   /** The networks to join, by their keys in the Compose model. */
   readonly networks: readonly string[] | null;
+  readonly links?: readonly JobLink[];
   /** The mounts, in Compose's short syntax. */
   readonly volumes: readonly string[] | null;
   /** How long the exited container is kept. With null it is kept until the next job of the same owner. */

@@ -94,6 +94,8 @@ export interface Change {
   readonly aliases: readonly string[];
   /** Set on a `recreate` that follows `deploy.update_config`. Otherwise Compose replaces all containers together. */
   readonly order?: 'start-first' | 'stop-first';
+  /** The one-shot services that mount what this container writes. It stops before the first of them runs. */
+  readonly stopsBefore?: readonly string[];
 }
 
 /** Classifies the diff of a whole stack. */

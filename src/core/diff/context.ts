@@ -25,6 +25,8 @@ export interface DiffInput {
   readonly isReverting?: boolean;
   /** All services of the Compose files, including those whose profile is not enabled. */
   readonly declaredServices?: readonly string[] | undefined;
+  /** Reads a service's `x-windlass.stopForOneShots`, which is not part of the desired state. */
+  readonly stopsForOneShots?: (service: string) => boolean | undefined;
   /** Absolute paths of the mounted files that were edited after Windlass wrote them. */
   readonly edited: readonly string[];
   /**

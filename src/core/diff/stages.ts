@@ -26,6 +26,19 @@ export const affectsProcess = ({ repair }: Change): boolean =>
 export const startsContainer = ({ repair }: Change): boolean =>
   repair === 'create' || repair === 'recreate' || repair === 'start';
 
+/** Whether the change ends the version that a service runs, as opposed to changing its number of replicas. */
+export const isReplacement = ({ repair, cause }: Change): boolean =>
+  repair === 'recreate' || cause === 'service-removed';
+
+/** Whether a one-shot is still to start, or still runs. */
+export const isDueToRun = (
+  name: string,
+  changes: readonly Change[],
+  containers: readonly ObservedContainer[],
+): boolean =>
+  changes.some((change) => change.service === name && startsContainer(change)) ||
+  containers.some(({ service, state }) => service === name && RUNNING.has(state));
+
 /** Lists the service itself and everything that it depends on, directly or indirectly. */
 export function listDependencies({ services }: Desired, name: string): readonly DesiredService[] {
   const names = new Set([name]);
@@ -54,9 +67,7 @@ export function planStages(input: StageInput): readonly Stage[] {
   const awaited = new Set(desired.services.flatMap(({ name }) => listAwaitedOneShots(desired, name)));
   const blocking = new Set([...changed].flatMap((name) => listAwaitedOneShots(desired, name)));
   // A migration that an interrupted deploy started has no change, but the services must still wait for it.
-  const isPending = (name: string): boolean =>
-    changes.some((change) => change.service === name && startsContainer(change)) ||
-    (blocking.has(name) && containers.some(({ service, state }) => service === name && RUNNING.has(state)));
+  const isPending = (name: string): boolean => isDueToRun(name, changes, blocking.has(name) ? containers : []);
   const ordered = sortByStartOrder(desired.services).map((service) => service.name);
   const remaining = new Set(ordered);
   const stages: Stage[] = [];

@@ -17,6 +17,8 @@ interface JobCommon {
   /** Applies when the action sets no timeout. If both are unset, the default applies. */
   readonly timeoutMs: number | null;
   readonly retries: number | null;
+  /** Absent by default, because the digests of a phase and of `once` cover the job. */
+  readonly startsDependencies?: false;
   /** The declared values. A value that consists of a runtime ref is resolved when the job runs. */
   readonly environment: Readonly<Record<string, string>>;
 }
@@ -85,6 +87,7 @@ export function toJobSpec(name: string, declared: Declared): JobSpec {
     timeoutMs: parseOptionalDuration(declared.timeout),
     retries: declared.retries ?? null,
     environment: normalizeJobEnvironment(declared.environment),
+    ...(declared.start_dependencies === false ? { startsDependencies: false } : {}),
   };
   const context = declared.context ?? 'container';
   if (context === 'http') {

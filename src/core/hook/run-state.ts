@@ -83,6 +83,16 @@ export interface UnrestoredService {
   readonly message: string;
 }
 
+/** What the pre phase of a deploy knows about the stack's services. */
+export interface DeployServices {
+  /** Those that the deploy replaces or removes. */
+  readonly replaced: readonly string[];
+  /** Those that worked when the phase began. */
+  readonly working: readonly string[];
+  /** Those that were brought up for a job, successfully or not. */
+  readonly started: readonly string[];
+}
+
 export interface HookState {
   readonly version: 1;
   readonly run: HookRun;
@@ -101,6 +111,8 @@ export interface HookState {
   /** How the sequence ended. Once this is set, only the replica restore remains. */
   readonly ending: Ending | null;
   readonly captured: Readonly<Record<string, CapturedReplicas>>;
+  /** Present in the pre phase of a deploy. */
+  readonly services?: DeployServices;
   readonly outputs: Readonly<Record<string, string>>;
   readonly records: readonly ActionRecord[];
   /** The running action. It is stored before the action starts and cleared when the result is stored. */

@@ -50,7 +50,8 @@ export function formatChange(change: Change): string {
   const details = [change.detail, ...change.fields.slice(0, 3).map(formatField)].filter((part) => part !== '');
   const more = change.fields.length > 3 ? `, ${change.fields.length - 3} more` : '';
   const order = change.order ? `, ${ORDERS[change.order]}` : '';
-  return `${change.repair.replace('-', ' ')} ${subject}${order}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
+  const stop = change.stopsBefore ? `, stopped before ${change.stopsBefore.join(' or ')} runs` : '';
+  return `${change.repair.replace('-', ' ')} ${subject}${order}${stop}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
 }
 
 export const SITUATIONS: Record<Situation, string> = {

@@ -7,6 +7,7 @@ export interface ServiceExtension {
   readonly onFileChange?: OnFileChange;
   readonly oneShot?: boolean;
   readonly decrypt?: boolean;
+  readonly stopForOneShots?: boolean;
 }
 
 /** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */

@@ -70,6 +70,11 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** The archive that was taken for this update, before its hooks or containers could change the data. */
   readonly backup?: string;
+  /**
+   * The services that stay stopped until they are replaced, with the replica counts that a failure restores. An attempt
+   * inherits them from the one that it replaces.
+   */
+  readonly stopped?: Readonly<Record<string, number>> | undefined;
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
   /** Set if `lastFault` is one of those failures. */
@@ -88,6 +93,12 @@ export const hasSameTarget = (attempt: Attempt | null, digest: string, imageUpda
 /** Whether containers may come from an unfinished deploy of another desired state, or of other images. */
 export const hasPartialDeploy = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
   attempt?.touched === true && (!hasSameTarget(attempt, digest, imageUpdates) || attempt.followsPartialDeploy === true);
+
+/** A count that is recorded already stays, because it is the one from before the first stop. */
+export const withStoppedServices = (attempt: Attempt, counts: Readonly<Record<string, number>>): Attempt =>
+  Object.keys(counts).length === 0 ? attempt : { ...attempt, stopped: { ...counts, ...attempt.stopped } };
+
+export const listStoppedServices = (attempt: Attempt | null): readonly string[] => Object.keys(attempt?.stopped ?? {});
 
 /** A new commit or desired state starts the count again. */
 export const countOneShotFailures = (attempt: Attempt | null, revision: string, digest: string): number =>

@@ -59,6 +59,7 @@ export type EventReason =
   | 'SecretsExported'
   | 'SecretsImported'
   | 'SourceRecovered'
+  | 'StillStopped'
   | 'Uninstalled'
   | 'OldCopyStopped'
   | 'UninstallFailed'

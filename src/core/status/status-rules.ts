@@ -42,8 +42,7 @@ const HEALTH_RECHECK_MS = 5_000;
 /** No engine event marks the end of a backup. */
 const BACKUP_RECHECK_MS = 1_000;
 
-/** A pre hook may need the very version that is broken, so that no fix of the services gets past it. */
-const HOOK_REMEDY = 'push a commit that fixes the action, removes it or gives it `on_failure: continue`,';
+const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';
 
 export const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 

@@ -6,7 +6,13 @@ import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phase
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
-import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
+import {
+  type Applied,
+  type Attempt,
+  countOneShotFailures,
+  hasPartialDeploy,
+  listStoppedServices,
+} from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
@@ -21,6 +27,8 @@ import type { OperationContext } from '../context.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
+import { restoreStoppedServices } from '../hooks/stopped-services.ts';
+import { isSuspended } from '../hooks/supersede.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
@@ -155,7 +163,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
       const fault = cancelled
         ? superseded
           ? createSupersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
-          : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
+          : new Fault('CANCELLED', describeCancellation(store.attempt(stack)), { cause: error })
         : withRestoreHint(failed, store.attempt(stack));
       failures.set(stack, fault);
       const { healthCheck } = fault.data;
@@ -204,7 +212,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   } finally {
     // A restore uses other folders and does its own rollback.
     const keepsFiles = options.dryRun || options.operation === 'restore';
-    if (!keepsFiles) for (const stack of failures.keys()) await revertProjectFiles(run, stack);
+    if (!keepsFiles) for (const [stack, fault] of failures) await returnToOldVersion(run, stack, fault);
   }
   const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
   if (wasCancelled)
@@ -216,6 +224,24 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     notStarted: notBegun,
     removed,
   };
+}
+
+/** Gives the old version its files back, and then starts what was stopped for the update. It never throws. */
+async function returnToOldVersion(run: DeployRun, stack: string, fault: Fault): Promise<void> {
+  await revertProjectFiles(run, stack);
+  const evaluated = run.stacks.get(stack);
+  try {
+    // As after a crash, the next deploy finishes a cancelled one. A suspended stack gets none.
+    if (evaluated && (fault.code !== 'CANCELLED' || isSuspended(run.ctx, evaluated.stack)))
+      await restoreStoppedServices(run.ctx, evaluated);
+  } catch {
+    // Even the event could not be stored, as on a full disk. This must not hide the deploy's own error.
+  }
+}
+
+function describeCancellation(attempt: Attempt | null): string {
+  const stopped = attempt?.converged ? [] : listStoppedServices(attempt);
+  return `cancelled before the deploy finished${stopped.length > 0 ? `; the next deploy starts ${stopped.join(', ')} again` : ''}`;
 }
 
 function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
@@ -326,6 +352,7 @@ function recordStart(
     owedPhases: listOwedPhases(before),
     ...(changedBy ? { changedBy } : {}),
     converged: false,
+    ...(before?.stopped ? { stopped: before.stopped } : {}),
     ...(before?.touched ? { touched: true } : {}),
     ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),

@@ -75,6 +75,8 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
       images.updates[service.name],
   );
   const hooks = ctx.deps.state.hookJournal.all().filter((state) => state.run.stack === name);
+  // Between its actions, a pre phase may itself be starting the dependencies of a job.
+  if (hooks.some(({ services, current }) => services && !current)) return null;
   // A backup tool or a hook's job may have stopped a service in order to work on its data.
   const stopped =
     stack.healStoppedAfterMs > 0 || hooks.some(isHookWorking)

@@ -1,4 +1,5 @@
 // Resumes the hook runs that a crash interrupted and records their results.
+
 import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isPrePhase } from '../../core/hook/phase.ts';
@@ -19,6 +20,8 @@ import { digestPhase } from './hooks-digest.ts';
 import { type HookSubject, loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
+import { describeInterruptedDeploy, startDependencies } from './start-dependencies.ts';
+import { recordKeptStopped } from './stopped-services.ts';
 import {
   canBeSuperseded,
   isSuperseded,
@@ -95,7 +98,11 @@ export async function resumeInterruptedHooks(
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
         const subject: HookSubject = { stack, snapshot, resolved, runningRevision: runs };
         declared.set(runKey(state.run), subject);
-        return createHookDeps(ctx, subject, secrets, options.note);
+        return {
+          ...createHookDeps(ctx, subject, secrets, options.note),
+          startDependencies: (request) =>
+            startDependencies(ctx, subject, describeInterruptedDeploy(ctx, subject), request),
+        };
       } catch (error) {
         if (options.signal.aborted || isTransient(error)) throw error;
         const reason = `replica counts were restored, but the hook cannot continue: ${deps.redact(asFault(error, 'NOT_FOUND').message)}`;
@@ -114,6 +121,7 @@ export async function resumeInterruptedHooks(
     return { ...result, isUnreportedFailure };
   });
   for (const result of resumed) {
+    recordKeptStopped(ctx, result.state);
     recordResumedRun(ctx, result, declared.get(runKey(result.state.run)));
     const { stack } = result.state.run;
     if (!isInHistory(ctx, result.state)) {

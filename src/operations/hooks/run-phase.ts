@@ -1,11 +1,12 @@
 // Runs one hook phase, or the pre and post phases around an operation.
+
 import { withoutHttpActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
-import type { HookRun, HookState } from '../../core/hook/run-state.ts';
+import type { DeployServices, HookRun, HookState } from '../../core/hook/run-state.ts';
 import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
-import { startHook } from '../../hooks/run.ts';
+import { type HookDeps, startHook } from '../../hooks/run.ts';
 import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../stack-paths.ts';
@@ -14,12 +15,16 @@ import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';
 import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
+import { type PendingDeploy, startDependencies } from './start-dependencies.ts';
+import { recordKeptStopped } from './stopped-services.ts';
 import { SUSPENDED_MESSAGE, type Supervision, supervisePhase } from './supersede.ts';
 
 export interface PhaseOptions {
   readonly signal: AbortSignal;
   /** For a deploy that a newer revision may supersede. */
   readonly supervision?: Omit<Supervision, 'stack' | 'phase'> | undefined;
+  /** For the pre phase of a deploy. */
+  readonly deploy?: (PendingDeploy & { readonly services: DeployServices }) | undefined;
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
@@ -45,7 +50,12 @@ export async function runPhase(
   const stopIfSuspended = (): void => {
     if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
   };
-  const hookDeps = { ...createHookDeps(ctx, subject, secrets, options.note), afterAction: stopIfSuspended };
+  const { deploy } = options;
+  const hookDeps: HookDeps = {
+    ...createHookDeps(ctx, subject, secrets, options.note),
+    afterAction: stopIfSuspended,
+    ...(deploy ? { startDependencies: (request) => startDependencies(ctx, subject, deploy, request) } : {}),
+  };
   const handle = startHook(hookDeps, {
     run: {
       stack: stack.name,
@@ -58,6 +68,7 @@ export async function runPhase(
     revision: snapshot.revision.commit,
     actions,
     outputs: options.remainder?.outputs,
+    services: deploy?.services,
     signal: options.signal,
   });
   stopIfSuspended();
@@ -65,6 +76,7 @@ export async function runPhase(
   const result = await (supervision
     ? supervisePhase(ctx, handle, { ...supervision, stack, phase: identity.phase })
     : handle.result);
+  recordKeptStopped(ctx, result.state);
   emitCountChanges(ctx, result.state);
   return result;
 }

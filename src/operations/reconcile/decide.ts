@@ -26,6 +26,8 @@ export function decide(facts: StackFacts, policy: Policy): Decision {
   if (facts.haltFault && !policy.retriesHaltedUpdates)
     return { kind: 'wait', outcome: { kind: 'failed', fault: facts.haltFault } };
   if (facts.isDrift) return decideHeal(facts, policy);
+  // The deploy has passed the remaining gates once, and waiting now would prolong its downtime.
+  if (facts.keepsServicesStopped) return { kind: 'deploy' };
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
     return { kind: 'wait', outcome: { kind: 'waiting', ...facts.unreadyDependency } };
   if (policy.obeysWindows) {

@@ -30,6 +30,7 @@ import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.t
 import { listLostSources } from '../mounted-files/lost-sources.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
+import { renderDeclaration } from '../resolve/declaration.ts';
 import {
   type EvaluatedStack,
   getEvaluatedStack,
@@ -363,6 +364,7 @@ export class StackEvaluator {
       attempted: attempt !== null,
       isReverting: hasPartialDeploy(attempt, desired.digest, images.updates),
       declaredServices: stack.declaredServices,
+      stopsForOneShots: (service) => renderDeclaration(stack, snapshot).extensions[service]?.stopForOneShots,
       edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };

@@ -3,7 +3,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { flattenActions, isWait } from '../../core/hook/action.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
-import type { Applied } from '../../core/state/applied.ts';
+import { type Applied, listStoppedServices } from '../../core/state/applied.ts';
 import type { HealthSummary } from '../../core/status/outcome.ts';
 import type { ServiceProblem } from '../../core/status/service-problems.ts';
 import { getStopKey, isStoppedDeliberately, listStopTimes } from '../../core/status/stop-grace.ts';
@@ -56,7 +56,9 @@ export function isStoppedByOperation(
   if (!isLocked(deps, stack)) return false;
   const hooks = deps.state.hookJournal.all().filter(({ run, ended }) => run.stack === stack && !ended);
   if (hooks.flatMap(listScaledServices).includes(service)) return true;
-  const isOnlyDeploying = deps.store.attempt(stack)?.lastFault === null && !hooks.some(isHookWorking);
+  const attempt = deps.store.attempt(stack);
+  if (!attempt?.converged && !attempt?.lastFault && listStoppedServices(attempt).includes(service)) return true;
+  const isOnlyDeploying = attempt?.lastFault === null && !hooks.some(isHookWorking);
   return !isOnlyDeploying && container !== undefined && isStoppedDeliberately(container);
 }
 

@@ -8,7 +8,7 @@ import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
-import type { Attempt } from '../../core/state/applied.ts';
+import { type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
@@ -42,7 +42,7 @@ export function planPartialHeal(
     desired: resolved.desired,
     applied,
     changes: diff.changes,
-    excluded: new Set([...excluded, ...superseded]),
+    excluded: new Set([...excluded, ...superseded, ...listStoppedServices(ctx.deps.store.attempt(evaluated.name))]),
     mayCreate: (service) => mayCreate(service) && hasInputs(service),
   });
   return { ...evaluated, diff: { ...diff, changes } };

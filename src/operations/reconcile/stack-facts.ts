@@ -28,6 +28,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly changes: number;
   /** Whether an earlier deploy or heal failed or was interrupted. */
   readonly hasAttempt: boolean;
+  /** Whether an interrupted deploy of this desired state keeps services stopped. */
+  readonly keepsServicesStopped?: boolean;
   /** The times of earlier heals, oldest first. They are only loaded for a stack that has drifted. */
   readonly healTimes: readonly number[];
   /** How often a one-shot or the pre phase has failed at this revision. */
@@ -61,6 +63,7 @@ export function collectStackFacts(
     isRevert: isDrift && attempt !== null && determineDeployOperation(evaluated, attempt) !== 'heal',
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,
+    keepsServicesStopped: isUnfixed && attempt.stopped !== undefined && attempt.lastFault === null,
     drift: isRejoin ? 'heal' : stack.drift,
     onFailure: stack.onFailure,
     oneShotAttempts: stack.oneShotAttempts,

@@ -28,6 +28,9 @@ export interface ScaledService {
   readonly after: number;
 }
 
+/** A service that is missing, stopped, unhealthy or crashing is down. One working replica is enough. */
+export type Availability = 'working' | 'starting' | 'down';
+
 /** The caller holds the stack's lease, runs its hooks and records the result. */
 export interface StackRuntime {
   /** Whether containers mount the revision's files from the node, so that a deploy must write them there. */
@@ -42,6 +45,12 @@ export interface StackRuntime {
   estimateRollout(stack: EvaluatedStack, timeoutMs: number): { readonly applyMs: number; readonly settleMs: number };
   /** Makes the changes in the stack's diff. It does not wait for the stack to settle. */
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
+  /** Judges a service in whichever version it runs. It does not call the engine. */
+  assessService(stack: EvaluatedStack, service: string): Availability;
+  /** Makes one service's changes ahead of the others, after stopping its predecessors. It does not wait for its health. */
+  startService(stack: EvaluatedStack, service: string, ctx: RunContext): Promise<void>;
+  /** Lists the services whose present version the diff replaces or removes. */
+  listReplacedServices(stack: EvaluatedStack): readonly string[];
   /** Observes again at least what the stack's health depends on. */
   observeHealth(stack: EvaluatedStack): Promise<ObservedIndex>;
   /** Returns a function that assesses the successive evaluations of one stack while it settles. */

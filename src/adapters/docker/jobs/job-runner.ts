@@ -103,12 +103,21 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
     };
     for (const key of spec.networks) await ensureNetwork(client, input, spec, key, signal);
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
-    const [first, ...others] = spec.networks.map((key) => getNetworkName(input, spec, key));
+    const { links = [] } = input;
+    const declared = spec.networks.map((key) => getNetworkName(input, spec, key));
+    const [first, ...others] = new Set([...declared, ...links.map(({ network }) => network)]);
+    const listLinks = (network: string): string[] =>
+      links.flatMap((link) => (link.network === network ? link.names.map((name) => `${link.container}:${name}`) : []));
     const { Id: id } = await client.json<{ Id: string }>({
       method: 'POST',
       path: '/containers/create',
       query: { name: spec.name },
-      body: buildCreateRequest(spec, mounts, first ?? (await resolveNetworkMode(client, input, spec, signal))),
+      body: {
+        ...buildCreateRequest(spec, mounts, first ?? (await resolveNetworkMode(client, input, spec, signal))),
+        ...(first && links.length > 0
+          ? { NetworkingConfig: { EndpointsConfig: { [first]: { Links: listLinks(first) } } } }
+          : {}),
+      },
       signal,
     });
     // Older engines accept only one network at creation, so the others are connected afterwards.
@@ -116,7 +125,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
       await client.send({
         method: 'POST',
         path: `/networks/${encodeURIComponent(network)}/connect`,
-        body: { Container: id },
+        body: { Container: id, ...(links.length > 0 ? { EndpointConfig: { Links: listLinks(network) } } : {}) },
         signal,
       });
     if (spec.files.length > 0)

@@ -34,6 +34,12 @@ export const Job = Type.Object(
     volumes: Type.Optional(
       Type.Array(Type.String({ minLength: 1 }), { description: 'mounts instead of those of `service`' }),
     ),
+    start_dependencies: Type.Optional(
+      Type.Boolean({
+        description: 'whether a deploy first starts what `service` depends on, if it is missing or down',
+        default: true,
+      }),
+    ),
     http: Type.Optional(Call),
     timeout: Type.Optional(Timeout),
     retries: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
@@ -58,6 +64,8 @@ export function checkJobDocument(
   const errors: { key: string; summary: string; help: string; index?: number }[] = [];
   const context = job.context ?? 'container';
   const add = (key: string, summary: string, help: string) => errors.push({ key, summary, help });
+  if (job.start_dependencies !== undefined && !job.service)
+    add('start_dependencies', 'a job without `service` has no dependencies', 'remove `start_dependencies`');
   if (context === 'http') {
     if (!job.http) add('', 'an http job needs `http`', 'write `http: { url: … }`');
     const problem = job.http && !hasTemplate(job.http.url) ? checkHookUrl(job.http.url) : null;

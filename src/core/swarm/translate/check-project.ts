@@ -17,7 +17,7 @@ export function checkSwarmProject(project: ComposeProject, namespace: string, ge
     ...checkKeys(project, PROJECT_KEYS, []).filter(({ path }) => !isImplied(path, project, getWritten)),
     ...checkSecretReferences(project),
     ...Object.keys(project.services).flatMap((key) => checkService(project, namespace, key, getWritten)),
-    ...Object.keys(project.services).flatMap((key) => checkDrain(key, getWritten)),
+    ...Object.keys(project.services).flatMap((key) => checkStopSettings(key, getWritten)),
     ...listUsedNetworks(project).flatMap((key) => checkNetwork(project, namespace, key)),
   ];
 }
@@ -65,10 +65,14 @@ function checkSecretReferences(project: ComposeProject): KeyFinding[] {
     }));
 }
 
-function checkDrain(key: string, getWritten: GetWritten): KeyFinding[] {
-  const path = ['services', key, 'x-windlass', 'drain'];
-  const rule = new RefusedKey('Swarm stops the tasks itself: use `stop_grace_period` and `update_config.order`');
-  return checkKeys(getWritten(path), rule, path);
+function checkStopSettings(key: string, getWritten: GetWritten): KeyFinding[] {
+  return Object.entries({
+    drain: 'Swarm stops the tasks itself: use `stop_grace_period` and `update_config.order`',
+    stopForOneShots: 'on Swarm no service waits for a one-shot: use a hook with `scale` and `job`',
+  }).flatMap(([setting, help]) => {
+    const path = ['services', key, 'x-windlass', setting];
+    return checkKeys(getWritten(path), new RefusedKey(help), path);
+  });
 }
 
 function checkNetwork(project: ComposeProject, namespace: string, key: string): KeyFinding[] {

@@ -7,7 +7,7 @@ import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
 import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
-import type { Step } from '../../../engine/step.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
@@ -39,6 +39,21 @@ function createStillDiffersFault(changes: readonly Change[]): Fault {
     : new Fault('STILL_DIFFERS', message);
 }
 
+/** Checks the storage, makes room and records the intent. Call it before any of `changes` is made. */
+export async function beginChanges(
+  run: DeployRun,
+  ctx: StepContext,
+  evaluated: EvaluatedStack,
+  changes: readonly Change[],
+): Promise<void> {
+  const { store } = run.deps;
+  await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, (line) => ctx.note(line));
+  await run.uninstallPredecessors?.(evaluated, ctx);
+  const attempt = store.attempt(evaluated.name);
+  if (attempt) store.putAttempt(withChangedContainers(attempt));
+  expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
+}
+
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
   const { store, state } = run.deps;
   return {
@@ -66,15 +81,8 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0) break;
-          if (round === 1)
-            await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, (line) => ctx.note(line));
-          if (round === 1) await run.uninstallPredecessors?.(evaluated, ctx);
+          if (round === 1) await beginChanges(run, ctx, evaluated, changes);
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
-          if (round === 1) {
-            const attempt = store.attempt(payload.stack);
-            if (attempt) store.putAttempt(withChangedContainers(attempt));
-            expectChanges(run.deps, evaluated);
-          }
           await run.ctx
             .runtimeFor(evaluated.stack)
             .apply(

@@ -1,15 +1,18 @@
 // The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
 import { describeAction } from '../../../core/hook/action.ts';
+import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
-import type { Step } from '../../../engine/step.ts';
+import type { HookPhase } from '../../../core/hook/phase.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
 import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
 import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
-import { runPhase } from '../../hooks/run-phase.ts';
+import { type PhaseOptions, runPhase } from '../../hooks/run-phase.ts';
+import { restoreStoppedServices, stopFailedDependencies } from '../../hooks/stopped-services.ts';
 import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
@@ -17,6 +20,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 import { findPossibleFix } from '../newer-commit.ts';
 import { createJobReporter } from '../report-waiting.ts';
+import { beginChanges } from './converge.ts';
 
 /** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
 export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
@@ -51,12 +55,15 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         const attempt = store.attempt(name);
         if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
         if (when === 'before') store.putAttempt(withOwedPhases(attempt));
+        const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
+        const deploy = isBeforeDeploy ? await preparePrePhase(run, ctx, evaluated, phase) : undefined;
         const result = await runPhase(
           run.ctx,
           { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
           { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
           {
             signal: ctx.signal,
+            deploy,
             supervision: describeSupervision(run, evaluated, ctx.note),
             // Suspension does not stop a restore, because the operator requested it explicitly.
             isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
@@ -73,6 +80,9 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         }
         store.putAttempt(withCompletedPhase(store.attempt(name) ?? attempt, phase, digestPhase(evaluated, phase)));
         if (result) clearHookRun(run.ctx, result);
+        const started = result?.state.services?.started ?? [];
+        if (deploy && started.length > 0)
+          await stopFailedDependencies(run.ctx, await deploy.evaluate(), started, ctx.signal);
       }
       // The hooks may have kept a manual change to a replica count, so observe again before converging.
       if (when === 'before' && summaries.has(name)) await getEvaluation(run, { cache: ctx.cache, fresh: true }, name);
@@ -80,6 +90,30 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     async verify(ctx, { payload }) {
       const { phases } = await loadDuePhases(ctx, payload.stack);
       return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
+    },
+  };
+}
+
+async function preparePrePhase(
+  run: DeployRun,
+  ctx: StepContext,
+  evaluated: EvaluatedStack,
+  phase: HookPhase,
+): Promise<PhaseOptions['deploy']> {
+  const { name, stack, snapshot, resolved } = evaluated;
+  const { actions } = renderPhaseActions(stack, snapshot, phase);
+  // A superseded deploy may have left a service stopped, without which this phase would fail.
+  await restoreStoppedServices(run.ctx, evaluated, (service) => needsRunningService(actions, service));
+  const runtime = run.ctx.runtimeFor(stack);
+  const working = resolved.desired.services
+    .map((service) => service.name)
+    .filter((service) => runtime.assessService(evaluated, service) === 'working');
+  return {
+    services: { replaced: runtime.listReplacedServices(evaluated), working, started: [] },
+    evaluate: () => getEvaluation(run, { cache: ctx.cache, fresh: true }, name),
+    beginChange(current, service) {
+      const changes = current.diff.changes.filter((change) => change.service === service);
+      return beginChanges(run, ctx, current, changes);
     },
   };
 }

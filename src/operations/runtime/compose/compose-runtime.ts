@@ -1,11 +1,14 @@
 // Runs a stack as a Compose project on one engine.
+
 import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
+import { describeEarlyStops } from '../../../core/diff/early-stops.ts';
 import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
 import { describeRollouts } from '../../../core/diff/rollouts.ts';
+import { isReplacement } from '../../../core/diff/stages.ts';
 import { observeImages } from '../../../core/images/pins.ts';
 import { listRequiredImages, type RequiredImages } from '../../../core/images/required-images.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -17,11 +20,12 @@ import { advanceTags } from '../../images/stack-images.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readLogTail } from '../log-tail.ts';
-import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
+import type { Availability, RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
 import { drainContainers, retireContainers } from './retire.ts';
 import { estimateRolloutMs } from './rollout.ts';
+import { assessService, startService } from './start-service.ts';
 
 /** How long a settling deploy waits for the controller to heal a removed container. */
 const MAX_MISSING_MS = 15_000;
@@ -39,7 +43,7 @@ export class ComposeRuntime implements StackRuntime {
   compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
     const { desired, index, applied } = input;
     return {
-      diff: describeRollouts(input, diffStack(input)),
+      diff: describeEarlyStops(input, describeRollouts(input, diffStack(input))),
       health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
     };
   }
@@ -63,6 +67,18 @@ export class ComposeRuntime implements StackRuntime {
     const { desired } = stack.resolved;
     const containers = listProjectContainers(await this.observeHealth(stack), desired.project);
     recordDroppedLimits(this.#deps.state, desired, changes, containers);
+  }
+
+  assessService(stack: EvaluatedStack, service: string): Availability {
+    return assessService(stack, service);
+  }
+
+  startService(stack: EvaluatedStack, service: string, ctx: RunContext): Promise<void> {
+    return startService(this.#deps, this.#observer, stack, service, ctx);
+  }
+
+  listReplacedServices({ diff }: EvaluatedStack): readonly string[] {
+    return [...new Set(diff.changes.filter(isReplacement).map(({ service }) => service))];
   }
 
   observeHealth({ index, resolved }: EvaluatedStack): Promise<ObservedIndex> {

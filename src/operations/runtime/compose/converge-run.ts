@@ -5,6 +5,7 @@ import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
 import { formatActivity } from '../../../core/plan/format.ts';
+import { listStoppedServices } from '../../../core/state/applied.ts';
 import type { Desired, DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
@@ -17,8 +18,8 @@ export class ConvergeRun {
   readonly deps: Dependencies;
   readonly evaluated: EvaluatedStack;
   readonly desired: Desired;
-  /** The containers as the diff saw them. */
-  readonly containers: readonly ObservedContainer[];
+  /** The containers as the diff saw them, except for `recordStopped`. */
+  containers: readonly ObservedContainer[];
   readonly changes: readonly Change[];
   readonly recreatedNetworks: ReadonlySet<string>;
   readonly timeoutMs: number;
@@ -49,6 +50,19 @@ export class ConvergeRun {
 
   listContainersOf(changes: readonly Change[]): readonly ObservedContainer[] {
     return this.containers.filter(({ id }) => changes.some((change) => change.id === id));
+  }
+
+  /** Lists the services that are stopped until they are replaced, and that return in their old version after a failure. */
+  listStoppedServices(): readonly string[] {
+    return listStoppedServices(this.deps.store.attempt(this.evaluated.name));
+  }
+
+  /** Keeps later stages from draining or stopping these containers again. */
+  recordStopped(stopped: readonly ObservedContainer[], state: 'exited' | 'removed'): void {
+    this.containers = this.containers.flatMap((container) => {
+      if (!stopped.some(({ id }) => id === container.id)) return container;
+      return state === 'removed' ? [] : { ...container, state };
+    });
   }
 
   /** Logs a change that is about to be made. Throws if the deploy was cancelled. */

@@ -1,6 +1,7 @@
 // Applies the changes of a diff to the engine, each with the smallest call that repairs it. Obstacles are removed first.
 // Then containers are created and started in stages, so that a migration or a rollout ends before its dependents
 // are touched.
+
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { affectsProcess, planStages, type Stage, startsContainer } from '../../../core/diff/stages.ts';
@@ -11,6 +12,7 @@ import type { ConvergeRun } from './converge-run.ts';
 import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
 import { rollOut } from './rollout.ts';
+import { stopForOneShots } from './stop-early.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
 import { waitUntilCompleted, waitUntilHealthy } from './wait.ts';
 
@@ -29,6 +31,7 @@ export async function converge(run: ConvergeRun): Promise<void> {
     );
     await waitForDependencies(run, changes, started);
     if (stage === stages.at(-1)) await removeContainers(run, removals.orphans);
+    await stopForOneShots(run, stage);
     await stopPredecessors(run, stage);
     await convergeStage(run, stage, changes);
     for (const change of changes.filter(startsContainer)) started.add(change.service);

@@ -35,7 +35,7 @@ export async function rollOut(run: ConvergeRun, name: string, config: UpdateConf
   const startsFirst = config.order === 'start-first';
   const isIncomplete = old.length < replicas && !old.some(isBroken);
   if (old.length === 0 || (!startsFirst && isIncomplete))
-    await rollout.launch(old.length, replicas - old.length, false);
+    await rollout.launch(old.length, replicas - old.length, startsFirst && run.listStoppedServices().includes(name));
   while (old.length > 0) {
     const batch = old.splice(0, config.parallelism);
     if (startsFirst) await rollout.launch(old.length + batch.length, replicas - old.length, true);

@@ -9,6 +9,8 @@ import { readLogTail } from '../log-tail.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 export const POLL_MS = 200;
+/** How long a one-shot may keep failing and restarting while other services are stopped for it. */
+const MAX_RESTARTING_MS = 60_000;
 
 const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' || state === 'dead';
 
@@ -35,6 +37,8 @@ export async function createContainerFault(
 export async function waitUntilCompleted(run: ConvergeRun, service: string): Promise<void> {
   if (run.getService(service).replicas === 0) return;
   run.note(`waiting until ${service} has completed`);
+  const deadlineMs =
+    run.deps.clock.nowMs() + (run.listStoppedServices().length > 0 ? MAX_RESTARTING_MS : Number.POSITIVE_INFINITY);
   for (;;) {
     const containers = await run.observeService(service);
     if (containers.length === 0)
@@ -43,6 +47,8 @@ export async function waitUntilCompleted(run: ConvergeRun, service: string): Pro
     if (failed) throw await createContainerFault(run, 'ONE_SHOT_FAILED', failed, `exited with code ${failed.exitCode}`);
     const running = containers.find((container) => !hasExited(container));
     if (!running) return;
+    if (running.state === 'restarting' && run.deps.clock.nowMs() >= deadlineMs)
+      throw await createContainerFault(run, 'ONE_SHOT_FAILED', running, 'is in a restart loop');
     if (run.newer?.signal.aborted && !(await mustFinish(run, running))) throw createSupersededFault();
     await run.deps.clock.sleep(POLL_MS, run.signal);
   }

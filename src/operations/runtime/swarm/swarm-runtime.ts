@@ -1,13 +1,16 @@
 // Runs a stack as services of the Swarm that a node manages. Swarm schedules the tasks.
+
 import type { DiffInput } from '../../../core/diff/context.ts';
 import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
+import { isReplacement } from '../../../core/diff/stages.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { type Applied, hasSameTarget } from '../../../core/state/applied.ts';
 import type { ImagePins } from '../../../core/state/image-pin.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
+import { listSuccessors } from '../../../core/storage/service-uses.ts';
 import { diffSwarmStack } from '../../../core/swarm/diff.ts';
-import { assessSwarmHealth } from '../../../core/swarm/health.ts';
+import { assessService, assessSwarmHealth } from '../../../core/swarm/health.ts';
 import { observeSwarmImages } from '../../../core/swarm/images.ts';
 import { requireSwarm } from '../../../core/swarm/require-swarm.ts';
 import { getMode, getReplicas } from '../../../core/swarm/spec-fields.ts';
@@ -16,7 +19,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { collectLogTail } from '../log-tail.ts';
-import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
+import type { Availability, RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
 import { returnServicesToNode } from './data/return-to-node.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
@@ -72,6 +75,30 @@ export class SwarmRuntime implements StackRuntime {
 
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
     return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
+  }
+
+  assessService({ index, resolved }: EvaluatedStack, key: string): Availability {
+    const swarm = requireSwarm(index.observed);
+    const service = findService(swarm, resolved.desired.project, key);
+    if (!service) return 'down';
+    const { state, ready } = assessService({ swarm, service, key, oneShot: false, nowMs: index.observed.atMs });
+    return ready > 0 ? 'working' : state === 'waiting' || state === 'rolling-back' ? 'starting' : 'down';
+  }
+
+  startService(stack: EvaluatedStack, key: string, ctx: RunContext): Promise<void> {
+    const { applied, resolved, index, diff } = stack;
+    const isPredecessor = (service: string): boolean =>
+      applied !== null && listSuccessors(applied.desired, resolved.desired, index, service).includes(key);
+    const changes = diff.changes.filter(
+      ({ service, repair }) => service === key || (repair === 'remove' && isPredecessor(service)),
+    );
+    return this.apply({ ...stack, diff: { ...diff, changes } }, ctx);
+  }
+
+  listReplacedServices({ diff }: EvaluatedStack): readonly string[] {
+    return diff.changes
+      .filter((change) => isReplacement(change) || change.fields.some(({ path }) => path !== 'deploy.replicas'))
+      .map(({ service }) => service);
   }
 
   observeHealth({ resolved }: EvaluatedStack): Promise<ObservedIndex> {

@@ -30,6 +30,8 @@ export interface Extension {
   /** Whether SOPS files that the service mounts are decrypted. */
   readonly decrypt?: boolean;
   readonly drain?: Drain;
+  /** False keeps the old containers running beside a one-shot that mounts their storage. */
+  readonly stopForOneShots?: boolean;
 }
 
 export interface ComposeScan {
@@ -219,7 +221,7 @@ export function parseServiceExtension(
   }
   let value: Extension = {};
   for (const [key, item] of Object.entries(settings)) {
-    if (key === 'oneShot' || key === 'decrypt') {
+    if (key === 'oneShot' || key === 'decrypt' || key === 'stopForOneShots') {
       if (typeof item === 'boolean') value = { ...value, [key]: item };
       else reportError([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
     } else if (key === 'drain') value = { ...value, drain: parseDrain(item, reportError) };
@@ -243,8 +245,8 @@ export function parseServiceExtension(
         [key],
         'key',
         `unknown key \`${key}\` in \`x-windlass\``,
-        'expected one of onFileChange, oneShot, decrypt, drain',
-        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt', 'drain']),
+        'expected one of onFileChange, oneShot, decrypt, drain, stopForOneShots',
+        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt', 'drain', 'stopForOneShots']),
       );
   }
   return { value, diagnostics };

@@ -1,0 +1,30 @@
+// Decides which services a pre phase leaves scaled down, so that their old version never sees the migrated data.
+import { flattenActions, type HookAction } from './action.ts';
+import type { HookState } from './run-state.ts';
+
+/** Returns the services that are not scaled back now, with their original counts. */
+export function listKeptStopped(state: HookState): Readonly<Record<string, number>> {
+  if (!leadsToDeploy(state)) return {};
+  return Object.fromEntries(
+    Object.entries(state.captured)
+      .filter(
+        ([name, { aim, count, isReleased }]) => aim < count && !isReleased && state.services?.replaced.includes(name),
+      )
+      .map(([name, { count }]) => [name, count]),
+  );
+}
+
+function leadsToDeploy({ ending, actions, records }: HookState): boolean {
+  if (ending !== 'superseded') return ending !== 'failed' && ending !== 'cancelled';
+  // A commit that arrives during the migration does not undo it.
+  const last = flattenActions(actions).findLast(({ kind }) => kind === 'job' || kind === 'exec');
+  return records.some(({ id, result }) => id === last?.id && result === 'done');
+}
+
+/** Whether the actions would fail if the service were stopped from the start. */
+export const needsRunningService = (actions: readonly HookAction[], service: string): boolean =>
+  flattenActions(actions).some((action) => {
+    if (action.kind === 'wait-healthy') return action.services?.includes(service) ?? true;
+    if (action.kind === 'job') return action.job.context === 'exec' && action.job.service === service;
+    return action.kind === 'exec' && action.service === service;
+  });

@@ -1,0 +1,124 @@
+// Tracks the services that a deploy keeps stopped until it replaces them, and brings the old version back if it fails.
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import { findAppliedRole } from '../../core/diff/one-shots.ts';
+import { getErrorMessage, ignoreCodes } from '../../core/fault.ts';
+import { listKeptStopped } from '../../core/hook/kept-stopped.ts';
+import type { HookState } from '../../core/hook/run-state.ts';
+import { withStoppedServices } from '../../core/state/applied.ts';
+import { sortByStartOrder } from '../../core/state/start-order.ts';
+import { findWrittenUse, listServiceUses, listSuccessors } from '../../core/storage/service-uses.ts';
+import { listContainerUses } from '../../core/storage/uses.ts';
+import type { HookPorts } from '../../ports/hooks.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { createHookDeps } from './hook-dependencies.ts';
+
+const RESTORE_MS = 5 * 60_000;
+
+/** Hands the services that a finished phase leaves scaled down to the deploy. Call it before the run is cleared. */
+export function recordKeptStopped({ deps: { store } }: OperationContext, state: HookState): void {
+  const counts = listKeptStopped(state);
+  const attempt = Object.keys(counts).length > 0 && store.attempt(state.run.stack);
+  if (attempt) store.putAttempt(withStoppedServices(attempt, counts));
+}
+
+const openPorts = (ctx: OperationContext, stack: EvaluatedStack): HookPorts =>
+  createHookDeps(ctx, { ...stack, runningRevision: 'deployed' }, [], undefined).ports;
+
+/**
+ * Starts the stopped services that the deploy of `planned` has not replaced. One that cannot start now stays on record,
+ * so that the next call tries again. A failure is reported as an event.
+ */
+export async function restoreStoppedServices(
+  parent: OperationContext,
+  planned: EvaluatedStack,
+  isSelected: (service: string) => boolean = () => true,
+): Promise<void> {
+  const ctx = parent.forStack(planned.stack);
+  const { store, redact } = ctx.deps;
+  const { name: stack, snapshot, resolved } = planned;
+  const stopped = Object.entries(store.attempt(stack)?.stopped ?? {}).filter(([service]) => isSelected(service));
+  const startOrder = sortByStartOrder((planned.applied ?? resolved).desired.services).map(({ name }) => name);
+  for (const [service, count] of stopped.sort(([a], [b]) => startOrder.indexOf(a) - startOrder.indexOf(b)))
+    try {
+      const current = await ctx.evaluator.reevaluate(planned, await ctx.observer.observeStacks([resolved.desired]));
+      if (isUnreplaced(ctx, current, service) && !(await restoreService(ctx, current, service, count))) continue;
+      const attempt = store.attempt(stack);
+      const { [service]: _restored, ...rest } = attempt?.stopped ?? {};
+      if (attempt) store.putAttempt({ ...attempt, stopped: Object.keys(rest).length > 0 ? rest : undefined });
+    } catch (error) {
+      const message = redact(`cannot start ${service} again, which the deploy had stopped: ${getErrorMessage(error)}`);
+      publishEvent(ctx.deps, {
+        stack,
+        level: 'error',
+        reason: 'StillStopped',
+        message,
+        revision: snapshot.revision.commit,
+      });
+    }
+}
+
+function isUnreplaced(ctx: OperationContext, current: EvaluatedStack, name: string): boolean {
+  const { applied, index, diff, images } = current;
+  const { desired } = current.resolved;
+  const runtime = ctx.runtimeFor(current.stack);
+  const replaced = runtime.listReplacedServices(current);
+  const isMissing = (service: string): boolean =>
+    diff.changes.some((change) => change.service === service && change.repair === 'create') &&
+    runtime.assessService(current, service) === 'down';
+  const successors = applied ? listSuccessors(applied.desired, desired, index, name) : [];
+  if (successors.some((successor) => !isMissing(successor) && !replaced.includes(successor))) return false;
+  if (replaced.includes(name)) return true;
+  const service = desired.services.find((candidate) => candidate.name === name);
+  if (!service || !applied) return false;
+  // A failed start-first update leaves no container, and a revert has nothing to replace.
+  return isMissing(name) || (findAppliedRole({ applied, desired }, service) === 'running' && !images.updates[name]);
+}
+
+/** Returns false if a one-shot still works on the service's storage. */
+async function restoreService(
+  ctx: OperationContext,
+  current: EvaluatedStack,
+  name: string,
+  count: number,
+): Promise<boolean> {
+  const { applied, index, stack } = current;
+  const { desired } = current.resolved;
+  const ports = openPorts(ctx, current);
+  // The deploy's own signal may be the reason for the failure.
+  const signal = AbortSignal.timeout(RESTORE_MS);
+  const own = listServiceUses(applied?.desired ?? desired, index, name);
+  // A service that neither revision declares may be the one-shot of a commit between them.
+  const isServer = (service: string): boolean => {
+    const definition = desired.services.find((candidate) => candidate.name === service);
+    return definition ? definition.oneShot !== true : applied?.roles[service] === 'running';
+  };
+  const oneShots = listProjectContainers(index, desired.project).filter(
+    (container) =>
+      RUNNING.has(container.state) &&
+      !isServer(container.service) &&
+      findWrittenUse(own, listContainerUses([container], index, { node: stack.node })),
+  );
+  // One that its restart policy repeats has failed, and would never end.
+  if (oneShots.some(({ state, detail }) => state !== 'restarting' && !detail?.restartCount)) return false;
+  for (const { id } of oneShots) await ctx.deps.engine.stop(id, signal);
+  if ((await ports.replicas(name, signal)) < count) await ports.scale(name, count, signal);
+  return true;
+}
+
+/**
+ * A dependency that started early may have failed only because the job had not run yet. Stopping it gives it a new start
+ * in the deploy, without its restart backoff and failed health checks.
+ */
+export async function stopFailedDependencies(
+  ctx: OperationContext,
+  current: EvaluatedStack,
+  started: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (const name of started)
+    if (ctx.runtimeFor(current.stack).assessService(current, name) === 'down')
+      // A global Swarm service cannot be scaled.
+      await openPorts(ctx, current).scale(name, 0, signal).catch(ignoreCodes('HOOK_FAILED'));
+}
