@@ -98,6 +98,11 @@ export interface SwarmTask {
   readonly CreatedAt: string;
   readonly Spec: TaskSpec;
   readonly DesiredState: string;
+  /** The addresses have a prefix length. */
+  readonly NetworksAttachments?: readonly {
+    readonly Network: { readonly ID: string };
+    readonly Addresses?: readonly string[];
+  }[];
   readonly JobIteration?: { readonly Index: number };
   readonly Status: {
     readonly State: string;

@@ -1,10 +1,13 @@
 // Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
 
 import { parseProject } from '../../core/compose/project.ts';
+import { listDependencies } from '../../core/diff/stages.ts';
 import { Fault } from '../../core/fault.ts';
 import { confineJob } from '../../core/hook/confine-job.ts';
+import { withDependsOn } from '../../core/hook/job-dependencies.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import { assessService } from '../../core/swarm/health.ts';
+import { linkJob } from '../../core/swarm/job-links.ts';
 import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../core/swarm/objects.ts';
@@ -102,15 +105,21 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
         await removeJob(cluster, Spec.Name, signal);
       }
       if (!model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
-      const spec = buildJobSpec({
+      const project = parseProject(model.text);
+      let spec = buildJobSpec({
         name,
         owner,
         home: stack.home,
         job: { ...job, ...confineJob(desired, job), environment: await stack.resolveSecrets(job.environment) },
         desired,
         model: model.swarm,
-        project: parseProject(model.text),
+        project,
       });
+      const needed = listDependencies({ ...desired, services: withDependsOn(desired, project) }, job.service ?? '');
+      for (const { name: key } of job.startsDependencies === false ? [] : needed) {
+        const dependency = key !== job.service && model.swarm.services.get(key);
+        if (dependency) spec = linkJob(spec, dependency, observed);
+      }
       await cluster.createService(await cluster.placeJob(spec, desired, signal), desired, model, signal);
     },
     watchJob: (name, onLine, signal) => watchJob(cluster, name, onLine, signal),

@@ -22,7 +22,9 @@ export function checkRuntimeKeys(resolution: Resolution, text: string): void {
     stack.runtime === 'swarm'
       ? checkSwarmProject(project, getProjectName(stack.name), (path) => sources.getWritten(path))
       : [...findSwarmOnlyKeys(project), ...findUnsupportedKeys(project)];
+  const readsDependsOn = Object.values(stack.jobs).some((job) => job.service && job.start_dependencies !== false);
   for (const { severity, path, ...finding } of findings) {
+    if (readsDependsOn && finding.code === 'SWARM_KEY_IGNORED' && path.at(-1) === 'depends_on') continue;
     const located = { ...finding, place: sources.locate(path, project) ?? stack.place };
     if (severity === 'error') resolution.block(located);
     else resolution.warn(located);

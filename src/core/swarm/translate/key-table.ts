@@ -86,7 +86,10 @@ const SERVICE: KeyTable = {
   },
   ...ignore('build', 'Swarm runs `image`: build and push it before you commit its tag'),
   ...ignore('container_name', 'Swarm names the containers: use the name of the service or a network alias'),
-  ...ignore('depends_on', 'Swarm starts all services at once: let the service retry, or use a hook'),
+  ...ignore(
+    'depends_on',
+    'Swarm starts all services at once: let the service retry; only the jobs of hooks wait for it',
+  ),
   ...ignore('links external_links', 'services on one network reach each other by name: use network aliases'),
   ...ignore('expose', 'remove it: services on one network reach all ports of each other'),
   ...ignore(

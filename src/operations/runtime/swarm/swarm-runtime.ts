@@ -8,9 +8,8 @@ import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { type Applied, hasSameTarget } from '../../../core/state/applied.ts';
 import type { ImagePins } from '../../../core/state/image-pin.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
-import { listSuccessors } from '../../../core/storage/service-uses.ts';
 import { diffSwarmStack } from '../../../core/swarm/diff.ts';
-import { assessService, assessSwarmHealth } from '../../../core/swarm/health.ts';
+import { assessSwarmHealth } from '../../../core/swarm/health.ts';
 import { observeSwarmImages } from '../../../core/swarm/images.ts';
 import { requireSwarm } from '../../../core/swarm/require-swarm.ts';
 import { getMode, getReplicas } from '../../../core/swarm/spec-fields.ts';
@@ -24,6 +23,7 @@ import { applyChanges } from './apply.ts';
 import { returnServicesToNode } from './data/return-to-node.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
 import { assessRollout, continuePausedUpdates } from './sent-updates.ts';
+import { assessAvailability, startService } from './start-service.ts';
 import { updateService } from './update-service.ts';
 import { waitForTasks } from './wait-for-tasks.ts';
 
@@ -77,22 +77,12 @@ export class SwarmRuntime implements StackRuntime {
     return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
   }
 
-  assessService({ index, resolved }: EvaluatedStack, key: string): Availability {
-    const swarm = requireSwarm(index.observed);
-    const service = findService(swarm, resolved.desired.project, key);
-    if (!service) return 'down';
-    const { state, ready } = assessService({ swarm, service, key, oneShot: false, nowMs: index.observed.atMs });
-    return ready > 0 ? 'working' : state === 'waiting' || state === 'rolling-back' ? 'starting' : 'down';
+  assessService(stack: EvaluatedStack, key: string): Availability {
+    return assessAvailability(stack, key);
   }
 
   startService(stack: EvaluatedStack, key: string, ctx: RunContext): Promise<void> {
-    const { applied, resolved, index, diff } = stack;
-    const isPredecessor = (service: string): boolean =>
-      applied !== null && listSuccessors(applied.desired, resolved.desired, index, service).includes(key);
-    const changes = diff.changes.filter(
-      ({ service, repair }) => service === key || (repair === 'remove' && isPredecessor(service)),
-    );
-    return this.apply({ ...stack, diff: { ...diff, changes } }, ctx);
+    return startService({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, key, ctx);
   }
 
   listReplacedServices({ diff }: EvaluatedStack): readonly string[] {
