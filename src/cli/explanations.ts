@@ -54,6 +54,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   SECRET_DIFFERS: 'the stack of the same name on another node has another value for a secret',
   SECRET_NOT_OPENED:
     'a plain Compose file contains a secret reference, which is resolved only under `vars:` in stack.yaml',
+  MOUNT_IN_REMOTE_CACHE: "a remote Compose file mounts a relative path, so its data lands in Compose's cache",
   REFERENCE_REMOTE: 'a Compose file refers to remote content, whose changes Windlass cannot detect',
   REF_INVALID: 'a runtime reference must have the form `ref+<scheme>://<path>`',
   REF_SCHEME_UNKNOWN: 'a runtime reference has an unknown scheme',

@@ -5,9 +5,11 @@ import type { State } from './state.ts';
 
 /** Deletes the stack's synthetic commits, except those in `needed`. */
 export function deleteSyntheticCommits(state: State, stack: string, needed: ReadonlySet<string>): void {
-  const { syntheticCommits } = state.archive;
+  const { syntheticCommits, restoredBlobs } = state.archive;
   for (const [commit, synthetic] of syntheticCommits.entries())
     if (synthetic.stack === stack && !needed.has(commit)) syntheticCommits.delete(commit);
+  const used = new Set(syntheticCommits.list().flatMap(({ files }) => files.map(({ blob }) => blob?.digest)));
+  for (const digest of restoredBlobs.ids()) if (!used.has(digest)) restoredBlobs.delete(digest);
 }
 
 /** Unpins the archives that no synthetic commit references any more. */

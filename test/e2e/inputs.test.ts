@@ -64,3 +64,17 @@ it('gives a container that was connected by hand its address back', async () => 
   });
   expect(containersOf(PROJECT)).toEqual(before);
 });
+
+it('obeys --without-data although the build of that commit comes out the same', async () => {
+  const mount = (volume: string) => ({
+    [`stacks/${PROJECT}/compose.override.yaml`]: `services: { web: { volumes: ["${volume}:/data"] } }\nvolumes: { ${volume}: {} }\n`,
+    [`stacks/${PROJECT}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nonDataLeft: refuse\n',
+    [`stacks/${PROJECT}/web/notes`]: volume,
+  });
+  await apply(mount('old'));
+  docker('exec', WEB, 'touch', '/data/row');
+  fleet.push(mount('new'));
+  const { code, err } = await fleet.windlass('apply', PROJECT, '--without-data', '--yes');
+  expect(code, err).toBe(0);
+  expect(docker('exec', WEB, 'ls', '/data')).toBe('');
+});

@@ -1,8 +1,8 @@
 // Archives of a stack that takes its values and data from the host, on the real engine.
-import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { DependencyOptions } from '../../src/bootstrap/options.ts';
 import { listManifestBlobs } from '../../src/core/archive/manifest.ts';
@@ -141,6 +141,20 @@ it('restores the data in the overlay but not its host files, and seals the files
   expect(ctx.deps.state.volume.retained.list()).toHaveLength(2);
   ({ archive } = await backup(ctx, STACK, { signal }));
   await expectSealed(archive);
+});
+
+it('heals and backs up a copy without the archive that it came from', async () => {
+  const [store, away, copy] = [join(fleet.state, 'archives'), join(fleet.dir, 'away'), `${STACK}-copy`];
+  const config = join(fleet.dir, 'other-store.yaml');
+  const archives = { directory: join(fleet.dir, 'other-store') };
+  mkdirSync(archives.directory);
+  writeFileSync(config, JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', archives }));
+  renameSync(store, away);
+  onTestFinished(() => renameSync(away, store));
+  docker('rm', '--force', `${copy}-web-1`);
+  await runCli('apply', copy, '--yes', '--config', config);
+  expect(readValues(copy)).toBe(ARCHIVED);
+  await runCli('backup', copy, '--config', config);
 });
 
 it('keeps the restored data and reads the host files once it follows git again', async () => {

@@ -12,6 +12,8 @@ import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
 import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts';
 
+const MAX_KEPT_BYTES = 2 * 1024 * 1024;
+
 export class ArchiveSource implements Required<Source> {
   readonly #upstream: Source;
   readonly #readBlob: Source['blob'];
@@ -25,7 +27,7 @@ export class ArchiveSource implements Required<Source> {
   readonly #byOid = new Map<string, SyntheticFile>();
   readonly #cache = new Map<string, SyntheticCommit>();
 
-  /** `readBlob` reads the files that no archive has. By default, the upstream source does. */
+  /** `readBlob` is asked before any archive. By default, it reads the upstream source. */
   constructor(deps: Dependencies, archives: ArchiveStore, readBlob?: Source['blob']) {
     this.#readBlob = readBlob ?? ((oid, maxBytes) => deps.source.blob(oid, maxBytes));
     this.#deps = deps;
@@ -80,16 +82,18 @@ export class ArchiveSource implements Required<Source> {
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
-    let file = this.#byOid.get(oid);
-    if (!file)
-      try {
-        return await this.#readBlob(oid, maxBytes);
-      } catch (error) {
-        this.#indexFiles();
-        file = this.#byOid.get(oid);
-        if (!file) throw error;
-      }
-    const { path } = file;
+    try {
+      return await this.#readBlob(oid, maxBytes);
+    } catch (error) {
+      if (!this.#byOid.has(oid)) this.#indexFiles();
+      const file = this.#byOid.get(oid);
+      if (!file) throw error;
+      return this.#readArchived(file, maxBytes);
+    }
+  }
+
+  async #readArchived(file: SyntheticFile, maxBytes: number): Promise<Uint8Array> {
+    const { path, oid } = file;
     const tooLarge = (size: number) =>
       new Fault('GIT_TOO_LARGE', `the archived file ${path} is too large: ${size} bytes`);
     if (file.text !== undefined) {
@@ -106,7 +110,9 @@ export class ArchiveSource implements Required<Source> {
     }
     const { digest, sizeBytes } = file.blob!;
     if (!file.sealed && sizeBytes > maxBytes) throw tooLarge(sizeBytes);
-    const stored = await readArchiveBlob(this.#archives, digest, sizeBytes);
+    const kept = this.#deps.state.archive.restoredBlobs.get(digest);
+    const stored =
+      kept === null ? await readArchiveBlob(this.#archives, digest, sizeBytes) : Buffer.from(kept, 'base64');
     const bytes = file.sealed ? (await openContent(this.#deps, path, stored)).bytes : stored;
     if (bytes.length > maxBytes) throw tooLarge(bytes.length);
     if (computeBlobOid(bytes) !== oid) throw damaged();
@@ -133,9 +139,21 @@ export class ArchiveSource implements Required<Source> {
     return this.#upstream.tags();
   }
 
-  /** Synthetic commits need no git pin, because their content is in the archive store. */
+  /** A deployed stack must outlive its archive, so the state keeps the files of a synthetic commit that git lacks. */
   async pin(keep: string, commit: string): Promise<void> {
-    if (!this.#findSynthetic(commit)) await this.#upstream.pin(keep, commit);
+    const synthetic = this.#findSynthetic(commit);
+    if (!synthetic) return this.#upstream.pin(keep, commit);
+    if (synthetic.isolated || synthetic.enclosed) return;
+    const { restoredBlobs } = this.#deps.state.archive;
+    const kept = new Set(restoredBlobs.ids());
+    for (const { oid, blob, isPacked } of synthetic.files) {
+      if (!blob || isPacked || blob.sizeBytes > MAX_KEPT_BYTES || kept.has(blob.digest)) continue;
+      if (await this.#readBlob(oid, MAX_KEPT_BYTES).catch(() => null)) continue;
+      // A lost archive must not fail the deploy that replaces its revision.
+      const bytes = await readArchiveBlob(this.#archives, blob.digest, blob.sizeBytes).catch(() => null);
+      if (bytes === null) return;
+      restoredBlobs.put(blob.digest, bytes.toString('base64'));
+    }
   }
 
   variant(commit: string): Variant | null {
@@ -174,8 +192,11 @@ export class ArchiveSource implements Required<Source> {
       ...[...this.#planned.values()].map(({ synthetic }) => synthetic),
       ...this.#deps.state.archive.syntheticCommits.list(),
     ];
-    for (const { files } of all)
-      for (const file of files) if (file.text !== undefined || file.blob) this.#byOid.set(file.oid, file);
+    const files = all.flatMap((commit) => commit.files.filter(({ text, blob }) => text !== undefined || blob));
+    // Each archive seals the same host file differently, and the copy in the state is the one that lasts.
+    const kept = new Set(this.#deps.state.archive.restoredBlobs.ids());
+    for (const file of [...files, ...files.filter(({ blob }) => blob && kept.has(blob.digest))])
+      this.#byOid.set(file.oid, file);
   }
 }
 

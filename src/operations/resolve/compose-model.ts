@@ -24,6 +24,7 @@ import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
 import { addStandIns } from './inputs/stand-ins.ts';
 import { refuseHostAccess, refuseRemoteFiles } from './refuse-host-access.ts';
+import { resolveWithRemoteFiles, warnAboutCacheMounts } from './remote-files.ts';
 import type { Resolution } from './resolution.ts';
 import { MODEL_REWRITES } from './stages.ts';
 import { checkRuntimeKeys } from './swarm-stack.ts';
@@ -78,12 +79,18 @@ async function runCompose(
     ...(stack.runtime === 'swarm' ? { skipConsistency: true } : {}),
     ...(signal ? { signal } : {}),
   };
-  const resolveFirst = () => deps.engine.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  const hasRemoteFiles = declaration.sourceTexts === undefined;
+  const run = (input: ResolveInput): Promise<string> =>
+    hasRemoteFiles && !input.isModel
+      ? resolveWithRemoteFiles(resolution, context, scratch, input)
+      : deps.engine.resolve(input);
+  const resolveFirst = () => run({ ...input, onUnset: (name) => resolution.unset.add(name) });
   let output = await resolveFirst().catch(async (error: unknown) => {
     // Compose may need a file that the copy of a large stack left out.
     if (error instanceof Fault && error.code === 'COMPOSE_INVALID' && (await scratch.complete())) return resolveFirst();
     throw error;
   });
+  if (hasRemoteFiles) warnAboutCacheMounts(resolution, output);
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, parseProject(replaceScratch(output, scratch, treeDir)), declaration.unsetMounts);
 
@@ -102,7 +109,7 @@ async function runCompose(
   if (stripped !== null) {
     const ports = buildPortsOverride(output, variant);
     input = { ...input, files: [], text: stripped, isModel: true, overrides: ports === null ? [] : [ports] };
-    output = await deps.engine.resolve(input);
+    output = await run(input);
   }
 
   const declared = replaceScratch(output, scratch, treeDir);
@@ -117,9 +124,7 @@ async function runCompose(
   resolution.contextFields = { ...resolution.contextFields, inputs };
   const labels = buildLabelOverride({ ...relocatedContext, inputs }, unlabeled);
   if (labels !== null)
-    output =
-      insertLabels(output, labels) ??
-      (await deps.engine.resolve({ ...input, overrides: [...input.overrides, labels] }));
+    output = insertLabels(output, labels) ?? (await run({ ...input, overrides: [...input.overrides, labels] }));
 
   const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);

@@ -27,7 +27,7 @@ function getHiddenVersions(envelope: Envelope): Set<string> {
 }
 
 /** An unusable key must not stop a deploy that needs it for nothing else. The stack's logs are withheld instead. */
-async function ignoreFault<Result>(work: () => Promise<Result>): Promise<Result | null> {
+export async function ignoreFault<Result>(work: () => Promise<Result>): Promise<Result | null> {
   try {
     return await work();
   } catch (error) {

@@ -37,3 +37,12 @@ export interface ResolveMetadata {
   /** Absent if the stack was last resolved by a release that digested fewer inputs. */
   readonly hasInputDigests?: true;
 }
+
+/** What Compose made of a project with remote files, encrypted. */
+export interface ComposeOutput {
+  /** A salted digest of all that Compose was given. */
+  readonly id: string;
+  readonly sealed: string;
+  /** The `inputDigest` of each desired state that came from it. */
+  readonly inputDigests: readonly string[];
+}

@@ -33,6 +33,8 @@ export function defineArchiveScope(store: StateStore) {
     retention: new Repository<RetentionHistory>(store, 'retention/'),
     /** By commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
+    /** The blobs of deployed synthetic commits that git lacks, in base64, by digest. Host files stay sealed. */
+    restoredBlobs: new Repository<string>(store, 'restored-blob/'),
     /** The finished members of each running group backup, by a random ID. */
     groupBackups: new Repository<GroupBackupProgress>(store, 'grouping/'),
     /** By drill ID. */

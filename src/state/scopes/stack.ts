@@ -21,7 +21,7 @@ import type { BuiltImage, ImageCheck } from '../records/images.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
 import type { StoredRehearsal } from '../records/rehearsal.ts';
-import type { ResolveMetadata } from '../records/resolve.ts';
+import type { ComposeOutput, ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
 import { StackRepository, type StackRepositoryOptions } from '../stack-repository.ts';
 
@@ -59,6 +59,9 @@ export function defineStackScope(store: StateStore) {
     stopTimes: define<StopTimes>('stopped-at/'),
     /** It survives an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
+    composeOutputs: define<readonly ComposeOutput[]>('compose-outputs/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
     /** The last result of a commit of git that one of an archive replaced. Previews of a restored stack start from it. */
     resolvedFromGit: define<Desired>('resolved-from-git/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),

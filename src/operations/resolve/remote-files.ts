@@ -1,0 +1,78 @@
+// Lets a project that includes or extends a remote file resolve without that file's server. Compose asks the server on
+// every run, so its output is kept for the same input. It is encrypted, because it has the values of env files.
+
+import { computeBlobOid } from '../../core/blob-oid.ts';
+import { parseProject } from '../../core/compose/project.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
+import type { ResolveInput } from '../../ports/container-engine.ts';
+import type { Scratch } from './inputs/scratch.ts';
+import { ignoreFault } from './kept-secrets.ts';
+import type { Resolution } from './resolution.ts';
+
+/** Compose names the folder after the commit or the OCI digest. */
+const CACHE_FOLDER = /(?<="|^)\/[^"]*\/docker-compose\/[0-9a-f]{40,64}\b/g;
+/** This many outputs of the deployed declaration stay, and as many others. */
+const MAX_KEPT = 8;
+
+interface Output {
+  readonly text: string;
+  readonly unset: readonly string[];
+  readonly root: string;
+  readonly composeVersion: string;
+}
+
+export async function resolveWithRemoteFiles(
+  { deps, stack, staged, fingerprints }: Resolution,
+  { salt, inputDigest, composeVersion }: ProjectContext,
+  { root }: Scratch,
+  input: ResolveInput,
+): Promise<string> {
+  const { engine, envelope, files, state, store } = deps;
+  if (!envelope || deps.settings.lacksHost) return engine.resolve(input);
+  const { composeOutputs } = state.stack;
+  const hostInputs = [...staged].map(([path, bytes]) => [path, computeBlobOid(bytes)]);
+  const described = JSON.stringify([{ ...input, signal: null }, hostInputs, [...fingerprints].sort()]).replaceAll(
+    root,
+    '',
+  );
+  const id = digestParts(salt, stack.sourceDigest, described);
+  const entry = composeOutputs.get(stack.name)?.find((other) => other.id === id);
+  const kept = entry && (await ignoreFault<Output>(async () => JSON.parse(await envelope.open(entry.sealed))));
+  const run = async (): Promise<Output> => {
+    const unset: string[] = [];
+    const text = await engine.resolve({ ...input, onUnset: (name) => unset.push(name) });
+    return { text, unset, root, composeVersion };
+  };
+  // Only a run brings back the files of an emptied cache.
+  const cached = await Promise.all([...new Set(kept?.text.match(CACHE_FOLDER))].map((path) => files.exists(path)));
+  const isCurrent = kept?.composeVersion === composeVersion && !cached.includes(false);
+  const output = !kept ? await run() : isCurrent ? kept : ((await ignoreFault(run)) ?? kept);
+  const sealed = await ignoreFault(async () => envelope.seal([await envelope.recipient()], JSON.stringify(output)));
+  if (sealed && (output !== kept || !entry?.inputDigests.includes(inputDigest))) {
+    const others = composeOutputs.get(stack.name)?.filter((other) => other.id !== id) ?? [];
+    const inputDigests = [...new Set(entry?.inputDigests).add(inputDigest)];
+    const deployed = store.applied(stack.name)?.desired.inputDigest ?? '';
+    const groups = Map.groupBy([...others, { id, sealed, inputDigests }], (one) => one.inputDigests.includes(deployed));
+    composeOutputs.put(
+      stack.name,
+      [...groups.values()].flatMap((group) => group.slice(-MAX_KEPT)),
+    );
+  }
+  for (const name of output.unset) input.onUnset?.(name);
+  return output.text.replaceAll(output.root, () => root);
+}
+
+/** A relative path in a remote file starts at Compose's copy of that file. */
+export function warnAboutCacheMounts(resolution: Resolution, model: string): void {
+  for (const { path, isWritable } of listMountSources(parseProject(model)))
+    if (isWritable && path.match(CACHE_FOLDER))
+      resolution.warn({
+        code: 'MOUNT_IN_REMOTE_CACHE',
+        summary: `the writable mount ${path} lies in Compose's cache of remote files`,
+        detail:
+          'all stacks with that remote file share the folder, and another version of the file starts with an empty one',
+        help: 'override the mount with a volume or an absolute path, or copy the remote file into the repository',
+      });
+}
