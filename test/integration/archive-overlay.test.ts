@@ -152,7 +152,7 @@ it('heals and backs up a copy without the archive that it came from', async () =
   renameSync(store, away);
   onTestFinished(() => renameSync(away, store));
   docker('rm', '--force', `${copy}-web-1`);
-  await runCli('apply', copy, '--yes', '--config', config);
+  await runCli('run', '--once', '--config', config);
   expect(readValues(copy)).toBe(ARCHIVED);
   await runCli('backup', copy, '--config', config);
 });

@@ -11,18 +11,21 @@ import { docker } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
-import { declareMounts, listKinds, MountTable } from './storage-table/mounts.ts';
+import { declareMounts, listKinds, MountTable, SECRET } from './storage-table/mounts.ts';
 import { buildHelperImage } from './switch-helper-image.ts';
 
-const IMAGE = 'windlass-test/busybox:1';
 const NAME = `wlt-table${process.pid}`;
+const IMAGE = `127.0.0.1:1/${NAME}:1`;
+const ANONYMOUS = ['anonymous', 'image'];
 const HELPER = `${NAME}-helper:1`;
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-table-')));
-const IDLE = { image: IMAGE, command: ['sleep', '1d'], stop_signal: 'SIGKILL' };
+const IDLE = { image: IMAGE, command: ['sleep', '1d'], stop_signal: 'SIGKILL', environment: { PASSWORD: SECRET } };
 
 let swarm: TestSwarm<'far'>;
 let far: Host;
 beforeAll(async () => {
+  const input = `FROM windlass-test/busybox:1\nVOLUME /m/image\nLABEL table=${NAME}\n`;
+  execFileSync('docker', ['build', '--quiet', '--tag', IMAGE, '-'], { input, stdio: 'pipe' });
   const starting = startSwarm(['far'], { images: [IMAGE] });
   buildHelperImage(HELPER);
   swarm = await starting;
@@ -30,9 +33,13 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await swarm?.stop();
-  docker('image', 'rm', HELPER);
+  docker('image', 'rm', HELPER, IMAGE);
   rmSync(root, { recursive: true });
 });
+
+/** The engine does not create a subpath. */
+const createSubpaths = (stack: string): string[] =>
+  `run --rm --network=none --volume=${stack}-subpath:/v ${IMAGE} mkdir -p /v/part /v/part2`.split(' ');
 
 const declareStack = (settings: object): string =>
   JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Stack', adopt: true, ...settings });
@@ -101,7 +108,7 @@ describe('on Compose', () => {
   const local = async (...args: readonly string[]) => docker(...args);
   const table = new MountTable(kinds);
   const inApp = (stack = NAME, engine = local) => ({ engine, container: `${stack}-app-1` });
-  const leftOut = ['excluded-path', 'unlisted-external', 'unlisted-host'];
+  const leftOut = ['excluded-path', 'unlisted-external', 'unlisted-host', 'masked'];
   let fleet: RemoteFleet;
   let archive: string;
 
@@ -114,7 +121,8 @@ describe('on Compose', () => {
   }
 
   function prepareHost(): void {
-    for (const folder of [join(overlay, NAME), join(data, 'device')]) mkdirSync(folder, { recursive: true });
+    for (const folder of [join(overlay, NAME), join(data, 'device'), join(data, 'nfs')])
+      mkdirSync(folder, { recursive: true });
     docker('volume', 'create', `${NAME}-unlisted-external`);
   }
 
@@ -131,6 +139,7 @@ describe('on Compose', () => {
   it('a takeover keeps every mount', async () => {
     prepareHost();
     docker('volume', 'create', `${NAME}-external`);
+    docker(...createSubpaths(NAME));
     for (const [path, text] of Object.entries(FILES)) writeFileSync(join(overlay, path), text);
     execFileSync('docker', ['compose', 'up', '--detach'], { cwd: join(overlay, NAME), stdio: 'pipe' });
     await table.write(inApp(), 'first');
@@ -161,7 +170,11 @@ describe('on Compose', () => {
   it('a clone waits for the data that it would share, and copies or names the rest', async () => {
     const copy = `${NAME}-copy`;
     await fleet.submitRequest('clone', 'clone', NAME, '--target', copy, '--archive', archive);
-    expect(table.listNamed(await expectPending(fleet, 'clone'))).toEqual(['unlisted-external', 'unlisted-host']);
+    expect(table.listNamed(await expectPending(fleet, 'clone'))).toEqual([
+      'unlisted-external',
+      'unlisted-host',
+      'masked',
+    ]);
     await runCommand(fleet, 'stack', 'stop', NAME);
     await table.expectRow(inApp(copy), 'first', await runRequest(fleet, 'clone'), ['excluded-path']);
   });
@@ -184,10 +197,12 @@ describe('on Compose', () => {
   it('a move to another node waits for what it would leave, unless the request leaves it', async () => {
     await table.write(inApp(), 'third');
     await far.docker('volume', 'create', `${NAME}-unlisted-external`);
-    await far.exec('mkdir', '-p', join(data, 'device'));
+    await far.exec('mkdir', '-p', join(data, 'device'), join(data, 'nfs'));
+    // Both nodes see the same data on a real share.
+    await far.exec('sh', '-c', 'echo third >"$0"', join(data, 'nfs/data'));
     await fleet.submitRequest('unsafe', 'move', NAME, '--node', 'far');
     const refusal = await expectPending(fleet, 'unsafe');
-    const left = ['excluded-path', 'device', 'unlisted-external', 'unlisted-host'];
+    const left = ['excluded-path', 'device', 'unlisted-external', 'unlisted-host', 'masked'];
     expect(table.listNamed(refusal)).toEqual(left);
     await table.expectRow(inApp(), 'third', refusal);
     fleet.push({ 'requests/unsafe.yaml': null });
@@ -203,7 +218,7 @@ describe('on Compose', () => {
     const app = inApp(NAME, far.docker.bind(far));
     await table.write(app, 'fourth');
     for (const name of ['external', 'unlisted-external']) await far.docker('volume', 'create', `${NAME}-${name}2`);
-    await far.exec('mkdir', '-p', join(data, 'device2'));
+    await far.exec('mkdir', '-p', join(data, 'device2'), join(data, 'nfs2'));
     fleet.push({ [`${NAME}/compose.yaml`]: declare('2').compose, [`${NAME}/file2`]: '' });
     await runCommand(fleet, 'apply', '--yes');
     await table.expectRow(app, 'fourth', await runCommand(fleet, 'get', `${NAME}@far`), 'all');
@@ -224,7 +239,7 @@ describe('on Swarm', () => {
     const { mounts, volumes } = declareMounts(kinds, suffix);
     return JSON.stringify({ services: { app: { ...IDLE, volumes: mounts, deploy } }, volumes });
   };
-  const leftOut = ['excluded-path', 'unlisted-external', 'unlisted-host'];
+  const leftOut = ['excluded-path', 'unlisted-external', 'unlisted-host', 'masked'];
   let fleet: RemoteFleet;
   let archive: string;
 
@@ -235,16 +250,21 @@ describe('on Swarm', () => {
   }
 
   async function prepareHost(suffix = ''): Promise<void> {
-    await far.exec('mkdir', '-p', join(data, `device${suffix}`), join(data, `unlisted-host${suffix}`));
+    await far.exec(
+      'mkdir',
+      '-p',
+      ...['device', 'nfs', 'unlisted-host', `${SECRET}/masked`].map((path) => join(data, path + suffix)),
+    );
+    await far.docker(...createSubpaths(name));
     for (const key of ['external', 'unlisted-external'])
       await far.docker('volume', 'create', `${name}-${key}${suffix}`);
   }
 
-  /** Only the anonymous volume makes an operation refuse. Emptying it lets the others be tested. */
+  /** Only the anonymous volumes make an operation refuse. Emptying them lets the others be tested. */
   async function expectRefusal(report: string, value: Parameters<MountTable['expectRow']>[1]): Promise<void> {
-    expect(table.listNamed(selectLines(report, 'would delete'))).toEqual(['anonymous']);
+    expect(table.listNamed(selectLines(report, 'would delete'))).toEqual(ANONYMOUS);
     await table.expectRow(await inTask(), value, report);
-    await table.clear(await inTask(), 'anonymous');
+    await table.clear(await inTask(), ANONYMOUS);
   }
 
   beforeAll(async () => {
@@ -283,7 +303,7 @@ describe('on Swarm', () => {
 
   it('a recovery brings back what the archive holds, and names the rest', async () => {
     await runCommand(fleet, 'stack', 'stop', stack);
-    const clear = 'rm -rf "$0"/*/* /var/lib/docker/volumes/"$1"*/_data/*';
+    const clear = 'find "$0" -type f -delete; rm -rf /var/lib/docker/volumes/"$1"*/_data/*';
     await far.exec('sh', '-c', clear, data, name);
     const options = ['--archive', archive, '--stacks', stack, '--safety=none', '--then=follow-git'];
     await fleet.submitRequest('recover', 'recover', ...options);
@@ -300,7 +320,7 @@ describe('on Swarm', () => {
   });
 
   it('a heal refuses to delete an anonymous volume, and keeps the rest', async () => {
-    await table.clear(await inTask(), 'anonymous');
+    await table.clear(await inTask(), ANONYMOUS);
     await far.docker('service', 'update', '--detach=false', '--quiet', '--env-add', 'DRIFT=1', service);
     await table.write(await inTask(), 'fourth');
     await expectRefusal((await tryCommand(fleet, 'apply', '--yes')).report, 'fourth');

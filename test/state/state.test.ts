@@ -173,6 +173,7 @@ describe('clearStack', () => {
       [
         'reusable-payloads/',
         'installing/',
+        'compose-outputs/',
         'created/',
         'image-check/',
         'rehearsals/',
@@ -187,6 +188,7 @@ describe('clearStack', () => {
       [
         'reusable-payloads/',
         'installing/',
+        'compose-outputs/',
         'created/',
         'image-check/',
         'rehearsals/',
@@ -206,6 +208,7 @@ describe('clearStack', () => {
       [
         'kept-secrets/',
         'installing/',
+        'compose-outputs/',
         'created/',
         'image-check/',
         'rejected-images/',

@@ -140,7 +140,12 @@ export function listInputWarnings({ desired, images }: DiffInput, changes: reado
   const unset = formatUnset(desired);
   return changes.length === 0
     ? warnings
-    : [...warnings, ...(unset === null ? [] : [unset]), ...(desired.secretWarnings ?? [])];
+    : [
+        ...warnings,
+        ...(unset === null ? [] : [unset]),
+        ...(desired.secretWarnings ?? []),
+        ...(desired.mountWarnings ?? []),
+      ];
 }
 
 /** `exists` tells whether the stack has any container or Swarm service. */

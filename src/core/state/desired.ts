@@ -212,6 +212,8 @@ export interface Desired {
   readonly unset?: readonly string[];
   /** What must be said about secrets that are unresolved or may be outdated. It is not part of the digests. */
   readonly secretWarnings?: readonly string[];
+  /** The same for mounts that are no place for data. */
+  readonly mountWarnings?: readonly string[];
   /** Some variables come from a host env file or an encrypted one. */
   readonly hasPrivateEnv?: true;
   /** The env files for interpolation that came from the host. The next resolve stops if one of them is missing. */

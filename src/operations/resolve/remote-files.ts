@@ -66,13 +66,13 @@ export async function resolveWithRemoteFiles(
 
 /** A relative path in a remote file starts at Compose's copy of that file. */
 export function warnAboutCacheMounts(resolution: Resolution, model: string): void {
-  for (const { path, isWritable } of listMountSources(parseProject(model)))
-    if (isWritable && path.match(CACHE_FOLDER))
-      resolution.warn({
-        code: 'MOUNT_IN_REMOTE_CACHE',
-        summary: `the writable mount ${path} lies in Compose's cache of remote files`,
-        detail:
-          'all stacks with that remote file share the folder, and another version of the file starts with an empty one',
-        help: 'override the mount with a volume or an absolute path, or copy the remote file into the repository',
-      });
+  const summaries = listMountSources(parseProject(model))
+    .filter(({ path, isWritable }) => isWritable && path.match(CACHE_FOLDER))
+    .map(({ path }) => `the writable mount ${path} lies in Compose's cache of remote files`);
+  if (summaries.length === 0) return;
+  const detail = 'stacks with that remote file share the folder, and its next version starts with an empty one';
+  const help = 'override the mount with a volume or an absolute path, or copy the remote file into the repository';
+  for (const summary of summaries) resolution.warn({ code: 'MOUNT_IN_REMOTE_CACHE', summary, detail, help });
+  const mountWarnings = summaries.map((summary) => `${summary}: ${detail}; ${help}`);
+  resolution.desiredFields = { ...resolution.desiredFields, mountWarnings };
 }

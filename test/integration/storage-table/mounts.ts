@@ -7,6 +7,8 @@ export interface Kind {
   source(suffix: string): string;
   /** The definition of a named volume. */
   volume?(suffix: string): object;
+  /** Replaces the short syntax of the mount. */
+  declare?(suffix: string): readonly (string | object)[];
   /** The file with the kind's data, below the mount. */
   readonly file?: string;
   /** Matches a report that says where the data is. */
@@ -17,6 +19,9 @@ export interface Subject {
   engine(...args: readonly string[]): Promise<string>;
   readonly container: string;
 }
+
+/** The service has it as a password, so Windlass masks every path that contains it. */
+export const SECRET = 'private-name';
 
 /** A longer name that begins alike is another location. */
 const matchWord = (pattern: string): RegExp => new RegExp(`(?<![\\w-])(?:${pattern})(?![\\w-])`);
@@ -35,8 +40,14 @@ export function listKinds(runtime: 'compose' | 'swarm', stack: string, folder: s
     source: (suffix) => source + suffix,
     location: new RegExp(`/${source.split('/').at(-1)}(?![\\w-])(?<!/m/${name})`),
   });
+  const anonymous = (name: string): Kind => ({
+    name,
+    source: (suffix) => suffix && `named-${name}`,
+    location: new RegExp(`anonymous volume[^,;\\n]*/m/${name}|/m/${name} of [^,;\\n]*anonymous volume`),
+  });
   const onCompose = [
     path('host', `${folder}/host`),
+    path('masked-host', `${folder}/${SECRET}/masked-host`),
     path('project-folder', './folder'),
     { ...path('project-file', './file'), file: '' },
     path('shared-folder', '../shared'),
@@ -48,22 +59,37 @@ export function listKinds(runtime: 'compose' | 'swarm', stack: string, folder: s
     external('external'),
     external('unlisted-external'),
     path('unlisted-host', `${folder}/unlisted-host`),
-    { name: 'anonymous', source: (suffix) => suffix && 'named', location: /anonymous volume/ },
+    path('masked', `${folder}/${SECRET}/masked`),
+    anonymous('anonymous'),
+    { ...anonymous('image'), declare: (suffix) => (suffix ? ['named-image:/m/image'] : []) },
+    {
+      ...volume('subpath', () => ({ external: true, name: `${stack}-subpath` })),
+      source: () => 'subpath',
+      declare: (suffix) => [
+        { type: 'volume', source: 'subpath', target: '/m/subpath', volume: { subpath: `part${suffix}` } },
+      ],
+    },
+    // The kernel ignores the type of a bind mount, so these options need no server.
+    volume('nfs', (suffix) => ({
+      driver_opts: { type: 'nfs', o: 'addr=127.0.0.1,bind', device: `${folder}/nfs${suffix}` },
+    })),
     ...(runtime === 'compose' ? onCompose : []),
   ];
 }
 
 export function declareMounts(kinds: readonly Kind[], suffix = '') {
-  const hostPaths = kinds.flatMap(({ name, source }) => (name === 'host' ? source(suffix) : []));
+  const hostPaths = kinds.flatMap(({ name, source }) => (['host', 'masked-host'].includes(name) ? source(suffix) : []));
   return {
-    mounts: kinds.map(({ name, source }) => [source(suffix), `/m/${name}`].filter(Boolean).join(':')),
+    mounts: kinds.flatMap(
+      ({ name, source, declare }) => declare?.(suffix) ?? [source(suffix), `/m/${name}`].filter(Boolean).join(':'),
+    ),
     volumes: Object.fromEntries([
       ...kinds.flatMap(({ source, volume }) => (volume ? [[source(suffix), volume(suffix)]] : [])),
-      ...(suffix ? [['named', {}]] : []),
+      ...(suffix ? ['named-anonymous', 'named-image'].map((name) => [name, {}]) : []),
     ]),
     backup: {
       exclude: { 'excluded-path': ['cache/*'] },
-      externalVolumes: ['external'],
+      externalVolumes: ['external', 'subpath'],
       ...(hostPaths.length > 0 && { hostPaths }),
     },
   };
@@ -90,9 +116,9 @@ export class MountTable {
     this.#cleared.clear();
   }
 
-  async clear({ engine, container }: Subject, name: string): Promise<void> {
-    await engine('exec', container, 'rm', `/m/${name}/data`);
-    this.#cleared.add(name);
+  async clear({ engine, container }: Subject, names: readonly string[]): Promise<void> {
+    await engine('exec', container, 'rm', ...names.map((name) => `/m/${name}/data`));
+    for (const name of names) this.#cleared.add(name);
   }
 
   listNamed = (report: string): readonly string[] =>

@@ -109,7 +109,8 @@ export async function checkTransfer(
     else if (!isCarried(route)) fates.push(await checkUncarried(survey, route, carried));
   const names = routes.flatMap(({ name, payload }) => (payload?.exclude ?? []).map((glob) => `${name}/${glob}`));
   const unknown = (transfer.leave ?? [])
-    .filter((entry) => !names.includes(entry) && !routes.some(({ data }) => matchesAnyGlob([entry], data.location)))
+    .filter((entry) => !names.some((name) => isNamed({ ...survey, leave: [entry] }, name)))
+    .filter((entry) => !routes.some((route) => isLeft({ ...survey, leave: [entry] }, route.data)))
     .map((entry) => `\`${entry}\` in \`leave\` matches no data of ${stack}: create a new request without it`);
   return {
     lines: fates.flatMap(({ lines = [] }) => lines),
@@ -122,7 +123,12 @@ export async function checkTransfer(
 const isData = ({ source, verdict, capture }: DataLocation): boolean =>
   verdict !== null && verdict.reason !== 'encrypted' && (capture !== undefined || !isHostResource(source));
 
-const isLeft = ({ leave = [] }: Survey, { location }: DataLocation): boolean => matchesAnyGlob(leave, location);
+/** A name that contains a secret value is suggested in its redacted form, so that form counts too. */
+const isNamed = ({ ctx, leave = [] }: Survey, name: string): boolean =>
+  leave.includes(name) || leave.includes(ctx.deps.redact(name));
+
+const isLeft = (survey: Survey, { location }: DataLocation): boolean =>
+  isNamed(survey, formatSourceGlob(location)) || matchesAnyGlob(survey.leave ?? [], location);
 
 function planRoute(survey: Survey, data: DataLocation): Route {
   const { ctx, index, targetIndex, target, operation, archived } = survey;
@@ -171,7 +177,7 @@ const formatRoute = ({ from, name }: Route): string => {
 const suggestLeave = (name: string): string => `create a new request with --leave '${name}'`;
 
 async function checkCarried(survey: Survey, route: Route, routes: readonly Route[]): Promise<Fate> {
-  const { stack, target, operation, leave = [] } = survey;
+  const { stack, target, operation } = survey;
   const { name, from, payload } = route;
   const subject = formatRoute(route);
   // An excluded mount inside the folder is a route of its own.
@@ -185,7 +191,7 @@ async function checkCarried(survey: Survey, route: Route, routes: readonly Route
   for (const glob of globs) {
     if (!(await hasExcludedData(survey, route, glob))) continue;
     const entry = `${name}/${glob}`;
-    if (leave.includes(entry) || isLeft(survey, route.data))
+    if (isNamed(survey, entry) || isLeft(survey, route.data))
       lines.push(`${glob} in ${subject} is LEFT BEHIND, as the request says`);
     else
       obstacles.push(
@@ -265,7 +271,7 @@ async function checkUncarried(survey: Survey, route: Route, carried: readonly Ro
   if (!isWritten && isAbsolute && holdsData(await inspectLocation(targetCtx.deps, to, { stack: target })))
     return { lines: [`${subject} is read-only and stays behind: ${target} reads the one on node ${node}`] };
   if (operation === 'clone') return { lines: [`${subject} is not in the backup, so it is not copied`] };
-  if (isLeft(survey, data)) return { lines: [`${subject} is LEFT BEHIND, as the request says`] };
+  if (isLeft(survey, route.data)) return { lines: [`${subject} is LEFT BEHIND, as the request says`] };
   return { obstacles: [`${subject} would be left behind: ${getCure(route)}, or ${suggestLeave(name)}`] };
 }
 
