@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { flushCompileCache, registerHooks } from 'node:module';
 import { getCallSites } from 'node:util';
 import { afterAll, expect, vi } from 'vitest';
-import { hasPendingIo } from '../test/sim/pending-io.ts';
+import { hasRealWork } from '../test/sim/real-work.ts';
 import './vitest-loader.ts';
 
 const TEST_FOLDER = new URL('../test/', import.meta.url).href;
@@ -57,9 +57,9 @@ afterAll(async () => {
   process.umask(umask);
   // Vitest kills its workers, so Node.js would never save the compiled sources for other processes.
   flushCompileCache();
-  // A file operation that never ends would stop the simulated clocks of later files, and a loop would run in them.
-  const isBusy = (): boolean => hasPendingIo() || process.getActiveResourcesInfo().includes('Immediate');
-  await vi.waitFor(() => expect(isBusy(), 'the tests left a file operation or a loop running').toBe(false), {
+  // Real work that never ends would stop the simulated clocks of later files, and a loop would run in them.
+  const isBusy = (): boolean => hasRealWork() || process.getActiveResourcesInfo().includes('Immediate');
+  await vi.waitFor(() => expect(isBusy(), 'the tests left a file call, a program or a loop running').toBe(false), {
     interval: 1,
     timeout: 30_000,
   });

@@ -27,17 +27,6 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Advances the simulated clock, which pauses during real file I/O. */
-async function advance(sim: SimEnvironment, ms: number): Promise<void> {
-  for (let remainingMs = ms; remainingMs > 0; remainingMs -= 10_000) {
-    await sim.clock.advance(Math.min(10_000, remainingMs));
-    for (let quiet = 0; quiet < 3; quiet++) {
-      await new Promise((resolve) => setImmediate(resolve));
-      if (process.getActiveResourcesInfo().some((name) => /^FSReq|^CloseReq|Job|Request$/.test(name))) quiet = -1;
-    }
-  }
-}
-
 async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/stack.yaml': stack(HOURLY) }) {
   const sim = new SimEnvironment();
   cleanups.push(async () => sim.dispose());
@@ -58,7 +47,7 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
   };
   const controller = await start();
   // After this, the stack is deployed and it is a few minutes past the hour.
-  await advance(sim, 5 * MINUTE);
+  await sim.clock.advance(5 * MINUTE);
   const archiveHours = async (name = 'shop'): Promise<readonly number[]> =>
     (await new ArchiveCatalog(sim.deps).list(name))
       .map(({ listed }) => (listed.kind === 'archive' ? Math.floor((listed.madeAtMs / HOUR) % 24) : -1))
@@ -75,9 +64,9 @@ describe('a schedule', () => {
   it('creates a backup at each scheduled time and applies the retention policy', async () => {
     const { sim, archiveHours, backups } = await setUp();
     expect(await archiveHours()).toEqual([]);
-    await advance(sim, HOUR);
+    await sim.clock.advance(HOUR);
     expect(await archiveHours()).toEqual([1]);
-    await advance(sim, 3 * HOUR);
+    await sim.clock.advance(3 * HOUR);
     expect(backups().map((run) => `${run.trigger} ${run.outcome}`)).toEqual(Array(4).fill('schedule succeeded'));
     expect(await archiveHours()).toEqual([3, 4]);
     // Each backup starts within 90 seconds of its scheduled time.
@@ -92,7 +81,7 @@ describe('a schedule', () => {
       'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
     };
     const { sim, archiveHours } = await setUp(files);
-    await advance(sim, 4 * HOUR);
+    await sim.clock.advance(4 * HOUR);
     expect(await archiveHours('blog')).toEqual([2, 3, 4]);
     expect(await archiveHours('shop')).toEqual([]);
   });
@@ -100,27 +89,27 @@ describe('a schedule', () => {
   it('catches up once on the runs missed while no controller was running', async () => {
     const { sim, controller, start, archiveHours, backups } = await setUp();
     await sim.run(controller.stop());
-    await advance(sim, 6 * HOUR);
+    await sim.clock.advance(6 * HOUR);
     expect(await archiveHours()).toEqual([]);
     await start();
-    await advance(sim, 10 * MINUTE);
+    await sim.clock.advance(10 * MINUTE);
     expect(await archiveHours()).toEqual([6]);
-    await advance(sim, 30 * MINUTE);
+    await sim.clock.advance(30 * MINUTE);
     expect(backups()).toHaveLength(1);
   });
 
   it('is satisfied by a manual backup after the scheduled time, but not before it', async () => {
     const { sim, start, controller, backups } = await setUp();
-    await advance(sim, 40 * MINUTE);
+    await sim.clock.advance(40 * MINUTE);
     const backUpManually = () => sim.run(backup(sim.ctx, 'shop', { signal: new AbortController().signal }));
     await backUpManually();
-    await advance(sim, 25 * MINUTE);
+    await sim.clock.advance(25 * MINUTE);
     expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule']);
     await sim.run(controller.stop());
-    await advance(sim, HOUR);
+    await sim.clock.advance(HOUR);
     await backUpManually();
     await start();
-    await advance(sim, 5 * MINUTE);
+    await sim.clock.advance(5 * MINUTE);
     expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule', 'cli']);
   });
 
@@ -137,19 +126,19 @@ describe('a schedule', () => {
       await sim.clock.sleep(2 * MINUTE);
       running--;
     };
-    await advance(sim, HOUR + 5 * MINUTE);
+    await sim.clock.advance(HOUR + 5 * MINUTE);
     expect([await archiveHours('shop'), await archiveHours('blog')]).toEqual([[1], [1]]);
     expect(maxRunning).toBe(1);
   });
 
   it('waits while another process holds the lease', async () => {
     const { sim, archiveHours, backups, log } = await setUp();
-    await advance(sim, 50 * MINUTE);
+    await sim.clock.advance(50 * MINUTE);
     const { store, clock } = sim.deps;
     store.acquire(leaseName('shop'), 'somebody', 20 * MINUTE, clock.nowMs());
-    await advance(sim, 15 * MINUTE);
+    await sim.clock.advance(15 * MINUTE);
     expect(await archiveHours()).toEqual([]);
-    await advance(sim, 10 * MINUTE);
+    await sim.clock.advance(10 * MINUTE);
     expect(await archiveHours()).toEqual([1]);
     expect(backups().map((run) => run.outcome)).toEqual(['succeeded']);
     expect(log.filter((line) => line.includes('BackupFailed'))).toEqual([]);
@@ -159,10 +148,10 @@ describe('a schedule', () => {
 describe('a scheduled backup that fails', () => {
   it('is reported once, retried with backoff and shown in the status, and removes no archive', async () => {
     const { sim, archives, archiveHours, backups } = await setUp();
-    await advance(sim, 2 * HOUR);
+    await sim.clock.advance(2 * HOUR);
     expect(await archiveHours()).toEqual([1, 2]);
     archives.broken.set('shop_data', new Fault('PAYLOAD_FAILED', 'file: permission denied'));
-    await advance(sim, 95 * MINUTE);
+    await sim.clock.advance(95 * MINUTE);
     const failed = backups().filter((run) => run.outcome === 'failed');
     const pauses = failed.slice(1).map((run, index) => (run.startedAtMs - failed[index]!.startedAtMs) / MINUTE);
     expect(pauses.length).toBeGreaterThanOrEqual(4);
@@ -185,7 +174,7 @@ describe('a scheduled backup that fails', () => {
     expect(shown).toMatch(/^failing {3}\d attempts in \d+m: PAYLOAD_FAILED file: permission denied$/m);
 
     archives.broken.clear();
-    await advance(sim, HOUR);
+    await sim.clock.advance(HOUR);
     expect((await archiveHours()).length).toBe(2);
     expect((await getStack(cliCtx, { stack: 'shop' })).backup?.failing).toBeNull();
     expect(events()).toHaveLength(1);
@@ -195,9 +184,9 @@ describe('a scheduled backup that fails', () => {
   it('does not keep the stack from being deployed', async () => {
     const { sim, archives } = await setUp();
     archives.volumes.delete('shop_data');
-    await advance(sim, HOUR);
+    await sim.clock.advance(HOUR);
     sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
-    await advance(sim, 75 * MINUTE);
+    await sim.clock.advance(75 * MINUTE);
     expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
       'windlass-test/web:1 running',
     ]);
@@ -215,7 +204,7 @@ describe('a scheduled backup that fails', () => {
       reading();
       await sim.clock.sleep(10 * MINUTE);
     };
-    await advance(sim, 56 * MINUTE);
+    await sim.clock.advance(56 * MINUTE);
     await begun;
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['exited']);
     await sim.run(controller.stop());
@@ -224,7 +213,7 @@ describe('a scheduled backup that fails', () => {
     expect(await archiveHours()).toEqual([]);
     isSlow = false;
     await start();
-    await advance(sim, 5 * MINUTE);
+    await sim.clock.advance(5 * MINUTE);
     expect(await archiveHours()).toEqual([1]);
   });
 });
@@ -252,15 +241,15 @@ it.each(['a request', 'another process'])(
     };
     const ctx = initiator === 'a request' ? sim.ctx : new OperationContext(otherProcess);
     const pendingBackup = backup(ctx, 'shop', { signal: new AbortController().signal });
-    while (!isReading) await advance(sim, 1);
-    await advance(sim, 10_000);
+    while (!isReading) await sim.clock.advance(1);
+    await sim.clock.advance(10_000);
     expect([isReading, sim.world.container('shop-web-1').state]).toEqual([true, 'exited']);
     expect(deps.store.conditions('shop').find(({ type }) => type === 'Ready')).toMatchObject({
       status: 'Unknown',
       reason: 'BackingUp',
     });
     await sim.run(pendingBackup);
-    await advance(sim, 15_000);
+    await sim.clock.advance(15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
     const { conditions } = listStacks(new OperationContext(deps)).find(({ name }) => name === 'shop')!;

@@ -39,7 +39,7 @@ it.concurrent('reports the stack, keeps it running, deploys the others and answe
   });
   const ready = (stack: string) => sim.deps.store.conditions(stack).find(({ type }) => type === 'Ready');
   const containerIds = (stack: string) => sim.world.containersOf(stack).map(({ id }) => id);
-  // `sim.run` would pause the clock for as long as the disk hangs.
+  // The limit for a disk is in real time.
   const until = (assertion: () => void) =>
     vi.waitFor(
       async () => {

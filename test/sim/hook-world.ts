@@ -19,6 +19,7 @@ import { resolveHookRef } from '../../src/refs/hook.ts';
 import { createNodeResolver } from '../../src/refs/node.ts';
 import { createRefs } from '../../src/refs/registry.ts';
 import { createStackResolver } from '../../src/refs/stack.ts';
+import { waitForRealWork } from './real-work.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 
 /** Simulates a crash. It is not a Fault, because a crashed process cannot handle errors. */
@@ -121,7 +122,7 @@ export class FakeWorld {
     };
     work.then(end, end);
     for (let turns = 0; ; turns++) {
-      await new Promise((resolve) => setImmediate(resolve));
+      await waitForRealWork(() => ended);
       if (ended) return work;
       const next = this.clock.nextWakeMs();
       if (next === null && turns > 50) throw new Error('the work stalled with no pending timers');

@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { ignoreFileCall } from './real-work.ts';
 
 const CALLS = ['access', 'lstat', 'open', 'opendir', 'readFile', 'readdir', 'realpath', 'stat'];
 
@@ -22,7 +23,7 @@ export function hangDisk(prefix: string, pipe: string) {
   };
   for (const name of CALLS)
     patch(fs.promises, name, (call) => {
-      const wait = open(pipe, 'r').then((handle) => handle.close());
+      const wait = ignoreFileCall(open(pipe, 'r')).then((handle) => handle.close());
       waits.push(wait);
       return wait.then(call);
     });

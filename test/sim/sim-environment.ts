@@ -3,7 +3,6 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
 import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
@@ -23,7 +22,7 @@ import { openSimJobRunner } from './docker/job-runner.ts';
 import { SimWorld } from './docker/world.ts';
 import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
-import { hasPendingIo } from './pending-io.ts';
+import { waitForRealWork } from './real-work.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 import { openSimSwarm } from './swarm-port.ts';
 
@@ -145,23 +144,19 @@ export class SimEnvironment {
     );
   }
 
-  /**
-   * Advances the simulated clock until `work` ends. The clock pauses during real I/O and key generation, so that no
-   * deadline expires because of them.
-   */
+  /** Advances the simulated clock until `work` ends. */
   async run<T>(work: Promise<T>): Promise<T> {
     let ended = false;
     const end = (): void => {
       ended = true;
     };
-    const ending = work.then(end, end);
+    work.then(end, end);
     this.#runs.push(end);
     while (!ended) {
-      await new Promise((resolve) => setImmediate(resolve));
+      await waitForRealWork(() => ended);
       if (ended) break;
-      // Polling at full speed would take a core from the threads that do the I/O.
-      if (hasPendingIo()) await Promise.race([ending, sleep(1)]);
-      else await this.clock.advance(50);
+      const untilMs = this.clock.nowMs() + 50;
+      while (this.clock.wakeNext(untilMs)) await waitForRealWork();
     }
     return work;
   }

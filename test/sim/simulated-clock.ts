@@ -1,5 +1,6 @@
 // A deterministic clock for tests: time moves only in `advance`, and IDs and random numbers come from a seed.
 import type { Clock } from '../../src/ports/clock.ts';
+import { waitForRealWork } from './real-work.ts';
 
 interface Sleeper {
   readonly atMs: number;
@@ -9,8 +10,6 @@ interface Sleeper {
 }
 
 const DEFAULT_START_MS = Date.UTC(2026, 0, 1);
-/** The number of event loop turns that woken code gets to start its next sleep. */
-const DRAIN_ROUNDS = 3;
 
 export class SimulatedClock implements Clock {
   #nowMs: number;
@@ -76,18 +75,21 @@ export class SimulatedClock implements Clock {
     return this.#sleepers.length;
   }
 
-  /** Advances time by `ms` and ends each sleep at its due time, including sleeps that start along the way. */
+  /**
+   * Advances time by `ms` and ends each sleep at its due time, including sleeps that start along the way. Real work
+   * ends before each step, so it takes no simulated time.
+   */
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms;
-    await drainEventLoop();
-    while (this.wakeNext(untilMs)) await drainEventLoop();
+    do await waitForRealWork();
+    while (this.wakeNext(untilMs));
   }
 
   /** Ends the first sleep that is due by `untilMs`. If there is none, advances to that time and returns false. */
   wakeNext(untilMs: number): boolean {
     const due = this.#next();
     if (due === undefined || due.atMs > untilMs) {
-      this.#nowMs = untilMs;
+      this.#nowMs = Math.max(this.#nowMs, untilMs);
       return false;
     }
     this.#sleepers = this.#sleepers.filter((other) => other.order !== due.order);
@@ -114,8 +116,4 @@ export class SimulatedClock implements Clock {
     }
     return first;
   }
-}
-
-async function drainEventLoop(): Promise<void> {
-  for (let round = 0; round < DRAIN_ROUNDS; round += 1) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -5,7 +5,6 @@ import type { Notification } from '../../../src/core/notify/notification.ts';
 import type { Hold } from '../../../src/core/state/applied.ts';
 import type { Receiver } from '../../../src/ports/receiver.ts';
 import type { Behaviour } from '../../sim/docker/behaviour.ts';
-import { hasPendingIo } from '../../sim/pending-io.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 export type Runtime = 'compose' | 'swarm';
@@ -78,14 +77,8 @@ export class OutageFleet {
     this.sim.dispose();
   }
 
-  /** Takes larger steps than `sim.run`, because these tests span hours. */
-  async pass(ms: number): Promise<void> {
-    const { clock } = this.sim;
-    for (const endMs = clock.nowMs() + ms; clock.nowMs() < endMs; ) {
-      await new Promise((resolve) => setImmediate(resolve));
-      if (hasPendingIo()) await this.sim.run(clock.sleep(50));
-      else await clock.advance(250);
-    }
+  pass(ms: number): Promise<void> {
+    return this.sim.clock.advance(ms);
   }
 
   async until(isDone: () => unknown, limitMs = 600_000): Promise<void> {
