@@ -9,6 +9,14 @@ import { promisify } from 'node:util';
 const ROOT = resolve(import.meta.dirname, '..');
 const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test']);
 
+/** Files that every kind of install must have, although the command starts without them. */
+export const PACKAGED_FILES = [
+  'LICENSE',
+  'deploy/windlass.service',
+  'dist/dashboard/index.html',
+  'dist/dashboard/LICENSES.md',
+];
+
 /** The environment of a user's shell: without npm's script variables, and with the host's Node.js before the project's. */
 export const userEnvironment: NodeJS.ProcessEnv = {
   ...Object.fromEntries(

@@ -12,3 +12,12 @@ export function sweep<const Case>(
   if (sampled.length === 0) throw new Error('the sample has none of the cases, so CI would test nothing');
   return IS_FULL_SWEEP ? cases : sampled;
 }
+
+/** A sample for `sweep`. With an odd `step`, it has both kinds of cases that alternate. */
+export const everyNth =
+  (step: number) =>
+  (_item: unknown, index: number): boolean =>
+    index % step === 0;
+
+/** Returns the numbers from 1 to `last`, such as those of the calls at which a process can crash. */
+export const countTo = (last: number): readonly number[] => Array.from({ length: last }, (_, index) => index + 1);

@@ -11,6 +11,7 @@ import { BackupStore } from '../../src/operations/self-backup/backup-store.ts';
 import { assertControllerGone, findNewestBackup } from '../../src/operations/self-backup/find-backup.ts';
 import { until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 import { LostHost } from './lost-host.ts';
 
 const { signal } = new AbortController();
@@ -161,7 +162,7 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
     await host.writeKit();
     const preload = ['--import', join(import.meta.dirname, 'kill-at-sync.mjs')];
     let kills = 0;
-    for (let sync = 1; ; sync += 2) {
+    for (let sync = 1; ; sync += IS_FULL_SWEEP ? 2 : 4) {
       host.lose();
       const env = { ...host.people.env, KILL_AT_SYNC: String(sync) };
       const args = [...preload, PROGRAM, 'bootstrap', host.kit, '--identity', host.identity];
@@ -172,7 +173,7 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
       expect(await host.bootstrap(), `sync ${sync}`).toMatchObject({ code: 0 });
       expect([await host.readSecret(), host.read('etc/token')]).toEqual(['kept', 'only-in-the-token-file']);
     }
-    expect(kills).toBeGreaterThan(4);
+    expect(kills).toBeGreaterThan(IS_FULL_SWEEP ? 4 : 2);
   });
 });
 

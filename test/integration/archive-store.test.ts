@@ -27,6 +27,7 @@ import {
   startMinio,
   startSshd,
 } from '../servers.ts';
+import { sweep } from '../sweep.ts';
 
 /** Each server starts once for the whole file, and each harness uses its own folder on it. */
 const running = new Map<ServerName, Promise<RunningServer>>();
@@ -102,10 +103,14 @@ const SERVERS: Readonly<Record<string, () => Promise<() => RemoteObjects>>> = {
 
 describe.each(Object.entries(SERVERS))('the archive store %s', (name, prepare) => {
   const knowsSpace = name.startsWith('sftp');
-  describe('in plaintext', () => testArchiveStore(async () => remoteHarness(await prepare(), knowsSpace, null)));
-  describe('encrypted', () => {
-    testArchiveStore(async () => remoteHarness(await prepare(), knowsSpace, await generateAgeKey()));
+  // test/contract has the other two combinations, on doubles of the servers.
+  describe.each(sweep([false, true], [name.startsWith('sftp')]))('with encrypt: %s', (isEncrypted) =>
+    testArchiveStore(async () =>
+      remoteHarness(await prepare(), knowsSpace, isEncrypted ? await generateAgeKey() : null),
+    ),
+  );
 
+  describe('encrypted', () => {
     it("holds files that the age tool decrypts with a recipient's key", async () => {
       const [host, spare] = [await generateAgeKey(), await generateAgeKey()];
       const objects = (await prepare())();

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { findComposeProgram } from '../../src/adapters/docker/compose/find-compose.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 import { useCompose5 } from '../versions/compose5.ts';
 
 useCompose5();
@@ -12,6 +13,7 @@ test('runs on Compose 5', async () => {
   expect(readFileSync(program).includes('mod\tgithub.com/docker/compose/v5')).toBe(true);
 });
 
-await import('../contract/container-engine.test.ts');
+// contract-engine28 runs this part with Compose 5 too.
+if (IS_FULL_SWEEP) await import('../contract/container-engine.test.ts');
 await import('../contract/resolve.test.ts');
 await import('../contract/insert-labels.test.ts');

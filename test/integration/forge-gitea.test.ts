@@ -16,6 +16,7 @@ import {
   startGitea,
 } from '../gitea.ts';
 import { PROGRAM } from '../program.ts';
+import { sweep } from '../sweep.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'wlt-forge-gitea-'));
 const run = promisify(execFile);
@@ -62,7 +63,7 @@ afterAll(async () => {
 
 const harness: ForgeHarness = {
   manyPullRequests: 6,
-  mergeStyles: MERGE_STYLES,
+  mergeStyles: sweep(MERGE_STYLES, ['rebase']),
   async open(token) {
     const env = { GITEA_TOKEN: tokens[token], GITEA_INSTANCE_URL: repository.url };
     return (await connectForge(repository.url, { env, readCredential: async () => null }))!.forge!;

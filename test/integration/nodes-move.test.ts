@@ -6,7 +6,7 @@ import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { MOVE_POINTS, type MovePointName } from '../hosts/move-points.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
-import { sweep } from '../sweep.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const STACK = 'wlt-nmove';
 const IMAGE = 'windlass-test/postgres:15';
@@ -126,10 +126,12 @@ afterEach(async () => {
 });
 
 describe('a move loses no acknowledged row and never has two writers', { timeout: TEST_MS }, () => {
-  it('without a failure', async () => {
-    await startMove();
-    await expectCompleteMove();
-  });
+  // The generated histories have such a move too.
+  if (IS_FULL_SWEEP)
+    it('without a failure', async () => {
+      await startMove();
+      await expectCompleteMove();
+    });
 
   it.each(KILL_POINTS)('with the controller killed at %s', async (point) => {
     await startMove(point);

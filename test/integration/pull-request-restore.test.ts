@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest'
 import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Gitea, type GiteaRepository, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM, warmStart } from '../program.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-pr-shop';
 const CONTAINER = `${STACK}-web-1`;
@@ -172,8 +173,8 @@ afterAll(async () => {
   await fleet.dispose();
 });
 
-// The signed commit is kept, rewritten or replaced. `policy-pull-request` and `forge-gitea` merge in all five styles.
-describe.each(['merge', 'rebase', 'squash'] as const)('merged with %s', (style) => {
+// A rebase rewrites the signed commit. The set-up and the later tests squash, which replaces it.
+describe.each(sweep(['merge', 'rebase', 'squash'], ['rebase']))('merged with %s', (style) => {
   it('a restore takes three commands and the merge button, runs once and shows its outcome', async () => {
     showLogOnFailure();
     writeOrders(style);

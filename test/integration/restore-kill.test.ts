@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);
@@ -75,7 +76,7 @@ describe('a restore whose process is killed', () => {
   afterAll(() => fleet.dispose());
 
   it(
-    `ends with entirely old or entirely new data at ${KILLS} kill points`,
+    'ends with entirely old or entirely new data',
     async () => {
       write('live');
       const complete = await runRestore('whole');
@@ -83,7 +84,7 @@ describe('a restore whose process is killed', () => {
       expect(complete.calls).toBeGreaterThan(KILLS);
       const ends: string[] = [];
       // Later runs find more in the cache and make fewer calls.
-      for (const at of pickKillPoints(KILLS, complete.calls, 13)) {
+      for (const at of sweep(pickKillPoints(KILLS, complete.calls, 13), (_, nth) => nth % 5 === 2)) {
         const id = `kill-${ends.length}`;
         write(id);
         const killed = await runRestore(id, { at });
@@ -136,7 +137,7 @@ describe('a restore whose process is killed', () => {
     });
     afterAll(() => void docker('rm', '-f', OTHER));
 
-    it.each(Array.from({ length: SWITCH_KILLS }, (_, nth) => nth))(
+    it.each(sweep([...Array(SWITCH_KILLS).keys()], [1]))(
       'leaves no user on a mixture and then finishes, at point %i',
       async (nth) => {
         const id = `switch-${nth}`;
@@ -155,7 +156,7 @@ describe('a restore whose process is killed', () => {
   });
 
   it(
-    `completes a renamed recovery and leaves the original untouched at ${RECOVERS} kill points`,
+    'completes a renamed recovery and leaves the original untouched',
     async () => {
       write('running');
       const names = Array.from({ length: RECOVERS + 1 }, (_, nth) => `${STACK}-${nth}`);
@@ -164,7 +165,7 @@ describe('a restore whose process is killed', () => {
       const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
       expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
       expect(complete.calls).toBeGreaterThan(RECOVERS);
-      const points = pickKillPoints(RECOVERS, complete.calls, 13);
+      const points = sweep(pickKillPoints(RECOVERS, complete.calls, 13), (_, nth) => nth === Math.floor(RECOVERS / 2));
       for (const [nth, at] of points.entries()) {
         const target = `${STACK}-${nth + 1}`;
         const id = `recover-${nth}`;

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { runRuntimeContract } from '../contract/runtime-contract.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+import { sweep } from '../sweep.ts';
 
 let swarm: TestSwarm<'node1' | 'node2'>;
 
@@ -17,7 +18,8 @@ async function askHosts(...args: readonly string[]): Promise<string[]> {
   return outputs.flatMap((output) => output.split('\n')).filter(Boolean);
 }
 
-describe.each(['compose', 'swarm'] as const)('the real %s runtime', (runtime) => {
+// Most other engine tests run Compose.
+describe.each(sweep(['compose', 'swarm'], ['swarm']))('the real %s runtime', (runtime) => {
   const stack = `wlt-contract-${runtime}`;
   const isSwarm = runtime === 'swarm';
   const inStack = [

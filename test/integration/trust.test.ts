@@ -10,6 +10,7 @@ import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, until } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
 import { PROGRAM } from '../program.ts';
+import { sweep } from '../sweep.ts';
 
 const PROJECT = 'wlt-trust-shop';
 const VOLUME = `${PROJECT}_data`;
@@ -178,7 +179,7 @@ describe('the purge workflow', () => {
     expect([await runPass(), volumeExists()]).toEqual([0, false]);
   });
 
-  it.each(['a local path', 'http on loopback'])(
+  it.each(sweep(['a local path', 'http on loopback'], ['http on loopback']))(
     'over %s: runs exactly once after two approvals and a merge',
     async (transport) => {
       const workflow = open();

@@ -1,11 +1,10 @@
 // Installs from a fresh clone in each supported way, with the host's own Node.js and npm.
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { copySources, runNpm, userEnvironment } from '../installed-package.ts';
-import { findServerProgram } from '../servers.ts';
+import { copySources, PACKAGED_FILES, runNpm, userEnvironment } from '../installed-package.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-install-'));
 const clone = join(scratch, 'clone');
@@ -49,12 +48,7 @@ describe('npm install', { timeout: 1_800_000 }, () => {
         source,
       );
       expectWorkingCommand(join(prefix, 'bin/windlass'));
-      for (const file of [
-        'LICENSE',
-        'deploy/windlass.service',
-        'dist/dashboard/index.html',
-        'dist/dashboard/LICENSES.md',
-      ])
+      for (const file of PACKAGED_FILES)
         expect(existsSync(join(prefix, 'lib/node_modules/windlass', file)), file).toBe(true);
     }
   });
@@ -68,10 +62,4 @@ describe('npm install', { timeout: 1_800_000 }, () => {
     const exported = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: project });
     expect(String(exported).trim().split(',')).toEqual(Object.keys(await import('../../src/engine/plan.ts')).sort());
   });
-});
-
-it.each(['windlass.service', 'windlass-once.service', 'windlass-once.timer'])('systemd accepts %s', (unit) => {
-  const args = ['verify', '--recursive-errors=no', join(clone, 'deploy', unit)];
-  const { status, stderr } = spawnSync(findServerProgram('systemd-analyze').path, args, { encoding: 'utf8' });
-  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });

@@ -1,6 +1,7 @@
 // Crashes a deploy at every engine call, on the simulator.
 import { describe, expect, it } from 'vitest';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { countTo, everyNth, sweep } from '../../sweep.ts';
 
 const twoServices = (image = 'windlass-test/busybox:1') =>
   `services:\n  web:\n    image: ${image}\n  side:\n    image: windlass-test/busybox:1\n`;
@@ -22,7 +23,7 @@ describe('a crash of the controller', () => {
     const calls = await count(probe);
     probe.dispose();
     expect(calls).toBeGreaterThan(5);
-    for (let callNumber = 1; callNumber <= calls; callNumber++)
+    for (const callNumber of sweep(countTo(calls), everyNth(3)))
       for (const when of ['before', 'during', 'after'] as const) {
         const sim = new SimEnvironment(callNumber);
         try {

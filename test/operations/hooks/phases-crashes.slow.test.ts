@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { countTo, everyNth, sweep } from '../../sweep.ts';
 import { applySuccessfully, counts, files, open } from './phases-fixture.ts';
 
 describe('containers that a phase added by scaling up', () => {
@@ -34,7 +35,7 @@ describe('containers that a phase added by scaling up', () => {
     const before = probe.world.count();
     await applySuccessfully(probe);
     const calls = probe.world.count() - before;
-    for (let callNumber = 1; callNumber <= calls; callNumber++) {
+    for (const callNumber of sweep(countTo(calls), everyNth(3))) {
       const sim = new SimEnvironment(callNumber);
       try {
         await deploy(sim);
@@ -71,7 +72,7 @@ describe('a controller crash during a deploy with hooks', () => {
     await applySuccessfully(probe);
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(20);
-    for (let callNumber = 1; callNumber <= calls; callNumber++)
+    for (const callNumber of sweep(countTo(calls), everyNth(3)))
       for (const when of ['before', 'after'] as const) {
         const sim = new SimEnvironment(callNumber);
         try {
@@ -111,7 +112,7 @@ describe('a controller crash during a deploy with hooks', () => {
     await remove(probe);
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(10);
-    for (let callNumber = 1; callNumber <= calls; callNumber++) {
+    for (const callNumber of sweep(countTo(calls), everyNth(3))) {
       const sim = new SimEnvironment(callNumber);
       try {
         await deploy(sim);

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { CrashingProcess, faultOf } from '../../sim/restore-world.ts';
+import { sweep } from '../../sweep.ts';
 import {
   deployShop,
   expectEnd,
@@ -29,7 +30,8 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
     if (phase === 'back') failDeploy(world);
     await run(world, planned).catch(() => {});
     expect(calls.map(({ name }) => name)).toContain(`payloads.${method}Data`);
-    return calls;
+    // The calls that move data are always in the sample.
+    return sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 7 === 0);
   }
 
   it.each([

@@ -8,11 +8,11 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { ensureImage } from '../integration/app-images/debian-image.ts';
+import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
+import { GuideShell, readGuide } from '../integration/guides/lost-host.ts';
 import { findServerProgram, freePort, MINIO_KEYS, type RunningServer, startMinio } from '../servers.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
-import { ensureImage } from './app-images/debian-image.ts';
-import { GITEA_IMAGE } from './app-images/gitea-image.ts';
-import { GuideShell, readGuide } from './guides/lost-host.ts';
 
 const PREFIX = 'wlt-lost-';
 const [BLOG, GITEA, DATABASE, MAILER, WIKI] = ['blog', 'forge', 'forge-db', 'mailer', 'wiki'].map(
