@@ -32,8 +32,8 @@ services:
         - |
           exec 3<>/dev/tcp/127.0.0.1/9000 || exit 1
           printf 'GET /health/ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
-          while read -r line; do case $$line in *'"UP"'*) exit 0 ;; esac; done <&3
-          exit 1
+          read -r _ status _ <&3
+          [ "$$status" = 200 ]
       interval: 3s
       timeout: 5s
       retries: 10

@@ -22,19 +22,31 @@ script: |
     sleep 1
   done
 
+  # Runs after a failure too. The session ends with its own account, so that one goes last.
+  remove_temporary() {
+    own=$(user "$WINDLASS_RECOVERY_ADMIN")
+    left=$(kcadm.sh get users --config $session -r master -q username=windlass-recovery- --fields id --format csv --noquotes)
+    for id in $left; do [ "$id" = "$own" ] || kcadm.sh delete "users/$id" --config $session -r master; done
+    kcadm.sh delete "users/$own" --config $session -r master
+  }
+  trap remove_temporary EXIT
+
+  # Keycloak refuses a missing account, a missing one-time code and a wrong password with the same words.
   admin=$KC_BOOTSTRAP_ADMIN_USERNAME
+  advice='to avoid this restart, set adminUser to an administrator without a second factor'
   id=$(user "$admin")
   if [ -z "$id" ]; then
-    kcadm.sh create users --config $session -r master -s "username=$admin" -s enabled=true
-    kcadm.sh add-roles --config $session -r master --uusername "$admin" --rolename admin
+    echo "$admin does not exist and is not created; $advice"
+  else
+    credentials=$(kcadm.sh get "users/$id/credentials" --config $session -r master --fields type --format csv --noquotes)
+    case $credentials in
+      *otp*) echo "$admin has a second factor and keeps the password; $advice" ;;
+      *)
+        kcadm.sh set-password --config $session -r master --username "$admin"
+        echo "$admin has the password of the vault"
+        ;;
+    esac
   fi
-  kcadm.sh set-password --config $session -r master --username "$admin"
-  echo "$admin has the password of the vault"
-
-  # As the administrator: nobody removes himself.
-  login "$admin"
-  left=$(kcadm.sh get users --config $session -r master -q username=windlass-recovery- --fields id --format csv --noquotes)
-  for id in $left; do kcadm.sh delete "users/$id" --config $session -r master; done
 
   kcadm.sh get "realms/$WINDLASS_REALM" --config $session >/dev/null 2>&1 ||
     kcadm.sh create realms --config $session -s "realm=$WINDLASS_REALM" -s enabled=true

@@ -5,10 +5,11 @@ services:
     restart: unless-stopped
     user: "{{ vars.uid }}:{{ vars.gid }}"
     # The password goes by a file that only the server reads, so that no process list shows it.
+    # The entrypoint of the official image loads its modules. An image without that script starts the server directly.
     command:
       - sh
       - -c
-      - umask 077 && printf 'requirepass %s\n' "$$REDIS_PASSWORD" >/tmp/redis.conf && exec redis-server /tmp/redis.conf --dir /data --appendonly yes --maxmemory {{ vars.maxMemory }}
+      - umask 077 && printf 'requirepass %s\n' "$$REDIS_PASSWORD" >/tmp/redis.conf && exec $$(command -v docker-entrypoint.sh) redis-server /tmp/redis.conf --dir /data --appendonly yes --maxmemory {{ vars.maxMemory }}
     environment:
       REDIS_PASSWORD: "{{ vars.password }}"
     volumes:

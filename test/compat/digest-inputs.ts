@@ -1,4 +1,5 @@
 // The fleets whose digests are pinned. scripts/pin-release.ts passes in a release's modules, and the tests today's.
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
@@ -7,6 +8,7 @@ import type { OperationContext } from '../../src/operations/context.ts';
 import type { computeRestoreDigest, planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import type { windlass } from '../cli/fake-terminal.ts';
 import type { RestoreWorld } from '../sim/restore-world.ts';
+import { withoutCorrections } from './released-apps.ts';
 
 export interface Modules {
   readonly DirStore: typeof DirStore;
@@ -79,6 +81,8 @@ export async function computeDeployDigests(modules: Modules, declared: Fleet) {
     const settings = { ...sim.deps.settings, stateDir: '/nonexistent/windlass', bundled: modules.readBundledApps() };
     sim.deps = { ...sim.deps, settings };
     const { fleet } = await new modules.OperationContext(sim.deps).reader.read(revision);
+    // The pinned plan installs the templates that deployed stacks keep. A new stack gets the corrected ones.
+    sim.deps = { ...sim.deps, settings: { ...settings, bundled: withoutCorrections(settings.bundled) } };
     const { code, out, err } = await modules.windlass(sim, ['plan', '-o', 'json']);
     if (code !== 0) throw new Error(`the plan failed: ${err}${out}`);
     const plan = JSON.parse(out);

@@ -188,6 +188,11 @@ describe('a backup of PostgreSQL', () => {
   });
 });
 
+it("starts Redis through the image's entrypoint, which alone turns the protected mode off", () => {
+  const command = 'REDISCLI_AUTH=$REDIS_PASSWORD redis-cli config get protected-mode';
+  expect(docker('exec', `${REDIS}-redis-1`, 'sh', '-c', command)).toBe('protected-mode\nno');
+});
+
 describe('a backup of volumes', () => {
   it.each([
     [REDIS, `${REDIS}-redis-1`],

@@ -21,7 +21,11 @@ const read = (name: string): string => readFileSync(join(APP, name), 'utf8');
 
 /** Adds a second service to the bundled app, so that a test can trigger an update without recreating the server. */
 const app = (neighbour: string): Record<string, string> => ({
-  ...Object.fromEntries(readdirSync(APP).map((name) => [`apps/keycloak/${name}`, read(name)])),
+  ...Object.fromEntries(
+    readdirSync(APP)
+      .filter((name) => name !== 'former')
+      .map((name) => [`apps/keycloak/${name}`, read(name)]),
+  ),
   'apps/keycloak/compose.yaml': read('compose.yaml').replace(
     /^networks:$/m,
     `  neighbour:\n    image: windlass-test/web:1\n    environment: { WEB_NAME: ${neighbour} }\nnetworks:`,
@@ -209,11 +213,13 @@ describe('keycloak', () => {
     expect(servers().map((server) => server.id)).toEqual(before.map((server) => server.id));
   });
 
-  it('has nothing to do afterwards, and the next update halts again', async () => {
+  it('has nothing to do afterwards, and the next update removes a leftover administrator and halts', async () => {
+    sql("insert into account (name, password) values ('windlass-recovery-1', 'old')");
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
     update();
     expect((await apply()).code).toBe(0);
     expect(summarizeHooks(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
+    expect(accounts()).toEqual(['admin']);
   });
 
   it('fails the update without stopping the servers when the database is unavailable', async () => {
@@ -286,6 +292,16 @@ describe('keycloak', () => {
     expect(adminPasswordMatches()).toBe(true);
     expect(accounts()).toEqual(['admin']);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+  });
+
+  it.each([
+    ['has a second factor', 'otp = true', 'admin'],
+    ['is gone', "name = 'anna'", 'anna'],
+  ])('changes no account and leaves none behind if the administrator %s', async (_, change, name) => {
+    sql(`update account set password = 'chosen', ${change}`);
+    update();
+    expect((await apply()).code).toBe(0);
+    expect(sql('select name, password from account')).toBe(`${name}|chosen`);
   });
 
   it('never prints the password in history, events, render or plan', async () => {

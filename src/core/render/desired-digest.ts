@@ -11,6 +11,15 @@ export const getServiceDigest = (service: DesiredService): string => service.dig
 export const isSameDefinition = (before: DesiredService | undefined, after: DesiredService): boolean =>
   before !== undefined && getServiceDigest(before) === getServiceDigest(after);
 
+/** Counts the services that a deploy of `after` leaves as they are. */
+export const countKeptServices = (before: Desired | undefined, after: Desired): number =>
+  after.services.filter((service) =>
+    isSameDefinition(
+      before?.services.find(({ name }) => name === service.name),
+      service,
+    ),
+  ).length;
+
 /** Whether a network or volume with this config hash label was created from the given definition. */
 export const matchesResourceHash = ({ hash, formerHash }: DesiredNetwork | DesiredVolume, label: string): boolean =>
   label === hash || label === formerHash;

@@ -46,6 +46,8 @@ export interface LoadedApp {
   readonly template: { readonly path: string; readonly text: string };
   /** Other templates and plain files by path below the app's folder (jobs, backup.yaml, files/…). */
   readonly texts: Readonly<Record<string, string>>;
+  /** For each correction of a bundled app, the files that it replaced. The oldest comes first. */
+  readonly former?: readonly Readonly<Record<string, string>>[];
 }
 
 export type Layout =

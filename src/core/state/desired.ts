@@ -214,6 +214,8 @@ export interface Desired {
   readonly secretWarnings?: readonly string[];
   /** The same for mounts that are no place for data. */
   readonly mountWarnings?: readonly string[];
+  /** It comes from an earlier template of its bundled app, because the corrected one would recreate a container. */
+  readonly hasFormerTemplate?: true;
   /** Some variables come from a host env file or an encrypted one. */
   readonly hasPrivateEnv?: true;
   /** The env files for interpolation that came from the host. The next resolve stops if one of them is missing. */

@@ -5,6 +5,7 @@ import { sharePending } from '../../core/async/concurrency.ts';
 import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
+import { countKeptServices } from '../../core/render/desired-digest.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import { hasUnknownSettings } from '../../core/state/service-fields.ts';
 import type { ResolveMetadata } from '../../state/records/resolve.ts';
@@ -78,6 +79,8 @@ export class ResolveCache {
       ...(settings.secretSchemes ?? []),
       ...(isConfined(settings.hostAccess, stack.name) ? [settings.hostAccess.controllerPaths] : []),
       state.stack.digestAliases.get(stack.name),
+      // `sourceDigest` leaves out the corrections of a bundled app.
+      ...(stack.layout.kind === 'app' && stack.layout.app.former ? [stack.layout.app.template.text] : []),
     ];
     return createHash('sha256').update(JSON.stringify(input)).digest('hex');
   }
@@ -173,6 +176,9 @@ export class ResolveCache {
 
   async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {
     const { snapshot, secretUse } = request;
+    const { desired } = result;
+    if (desired.hasFormerTemplate && countKeptServices(this.#deps.store.applied(desired.stack)?.desired, desired) === 0)
+      return false;
     await this.#requireOverlay();
     if (!(await isPlacementCurrent(this.#deps, request, result.desired))) return false;
     for (const [path, fingerprint] of Object.entries(result.fingerprints))

@@ -3,7 +3,9 @@
 import { Semaphore, sharePending } from '../../core/async/concurrency.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
+import { countKeptServices } from '../../core/render/desired-digest.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
+import { listFormerStacks } from '../../core/spec/former-apps.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import type { Placement } from '../../core/state/placement.ts';
@@ -31,6 +33,8 @@ export interface ResolveOptions {
   /** Overrides the stack's data locations. */
   readonly generation?: Generation;
 }
+
+type Outcome = { readonly result: ResolveResult; readonly model: Model };
 
 export class Resolver {
   readonly hostWatch: HostWatch;
@@ -75,7 +79,7 @@ export class Resolver {
       secretUse,
       signal,
     };
-    const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {
+    const run = async (changes: Partial<ResolveRequest> = {}): Promise<Outcome> => {
       const outcome = await this.#slots.run(() => this.#run({ ...request, ...changes }));
       const errors = outcome.result.diagnostics.filter(({ severity }) => severity === 'error');
       if (errors.length > 0 && !allowBlocked) throw new InvalidStack(errors);
@@ -160,10 +164,10 @@ export class Resolver {
     return { ...variant, ...(generation === null ? {} : { generation }) };
   }
 
-  async #run(request: ResolveRequest): Promise<{ result: ResolveResult; model: Model }> {
+  async #run(request: ResolveRequest): Promise<Outcome> {
     const resolution = new Resolution(this.#deps, request);
     try {
-      const outcome = await this.#runPipeline(resolution);
+      const outcome = await this.#keepFormerTemplate(request, await this.#runPipeline(resolution));
       this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {
@@ -172,11 +176,25 @@ export class Resolver {
     }
   }
 
-  async #runPipeline(resolution: Resolution): Promise<{ result: ResolveResult; model: Model }> {
+  /** An upgrade recreates no container, so an app's corrected template waits until its service is recreated anyway. */
+  async #keepFormerTemplate(request: ResolveRequest, corrected: Outcome): Promise<Outcome> {
+    for (const stack of listFormerStacks(request.stack)) {
+      const deployed = this.#deps.store.applied(stack.name)?.desired;
+      const kept = countKeptServices(deployed, corrected.result.desired);
+      if (!deployed || kept === deployed.services.length) break;
+      const resolution = new Resolution(this.#deps, { ...request, stack });
+      resolution.desiredFields = { hasFormerTemplate: true };
+      const former = await this.#runPipeline(resolution, request);
+      if (countKeptServices(deployed, former.result.desired) > kept) return former;
+    }
+    return corrected;
+  }
+
+  async #runPipeline(resolution: Resolution, request: ResolveRequest = resolution): Promise<Outcome> {
     // Compose may have been upgraded under this process. Cached results stay valid, but a new one names its version.
     const composeVersion = await this.#deps.engine.composeVersion(resolution.signal);
     this.#composeVersion = composeVersion;
-    const inputDigest = this.#cache.digestInput(resolution, composeVersion);
+    const inputDigest = this.#cache.digestInput(request, composeVersion);
     const identity = { inputDigest, composeVersion, salt: this.#cache.salt() };
     return runPipeline(resolution, identity, this.#cache.digestInput(resolution, ''));
   }

@@ -8,7 +8,9 @@ import { windlass } from '../fake-terminal.ts';
 const APPS = resolve(import.meta.dirname, '../../../apps');
 const readAppFiles = (app: string): Record<string, string> =>
   Object.fromEntries(
-    readdirSync(join(APPS, app)).map((name) => [`apps/${app}/${name}`, readFileSync(join(APPS, app, name), 'utf8')]),
+    readdirSync(join(APPS, app))
+      .filter((name) => name !== 'former')
+      .map((name) => [`apps/${app}/${name}`, readFileSync(join(APPS, app, name), 'utf8')]),
   );
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 

@@ -10,6 +10,7 @@ import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { Forge } from '../../../ports/forge.ts';
 import type { StatusWriter } from '../../../ports/status-ref.ts';
 import type { Call } from '../../call.ts';
+import { checkApps } from './app-check.ts';
 import { checkBackups } from './backup-check.ts';
 import { CheckFailure, type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
@@ -58,6 +59,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
   results.push(...(await checkRecovery(ctx.deps)));
+  if (tip !== '') results.push(...(await checkApps(ctx, tip, signal)));
   results.push(...checkReceivers(ctx.deps));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));

@@ -1,6 +1,8 @@
 // `windlass catalog`: lists and shows the bundled apps.
+
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
+import { FORMER_FILE } from '../../../core/spec/former-apps.ts';
 import type { Command } from '../../command.ts';
 import { formatTable } from '../../views/table.ts';
 
@@ -42,7 +44,9 @@ export const show: Command = {
   example: 'windlass catalog show postgres',
   arity: [1, 1],
   async run({ io, json, args, bundled }) {
-    const files = Object.entries(await bundled()).filter(([path]) => isStrictlyWithin(path, args[0] ?? ''));
+    const files = Object.entries(await bundled()).filter(
+      ([path]) => isStrictlyWithin(path, args[0] ?? '') && !FORMER_FILE.test(path),
+    );
     if (files.length === 0)
       throw new Fault('NOT_FOUND', `unknown bundled app ${args[0]}; \`windlass catalog list\` lists them`);
     if (json) io.json(Object.fromEntries(files));

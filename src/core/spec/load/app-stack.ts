@@ -1,6 +1,7 @@
 // Validates a stack that is an instance of an app.
 
 import type { Diagnostic, Place } from '../diagnostic.ts';
+import { asFirstReleased } from '../former-apps.ts';
 import type { AppSpec } from '../kinds/app.ts';
 import { PHASES } from '../kinds/hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';
@@ -95,7 +96,7 @@ export function buildAppStack(
     settings.node,
     settings.group,
     settings.runtime,
-    layout.app,
+    asFirstReleased(layout.app),
     entry.files.map(({ path, mode, oid }) => [path, mode, oid]),
     vars,
     doc.integrate ?? {},

@@ -1,7 +1,9 @@
 // Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
+
 import { isStrictlyWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../diagnostic.ts';
+import { FORMER_FILE } from '../former-apps.ts';
 import { matchGlobs } from '../glob.ts';
 import type { AppSpec } from '../kinds/app.ts';
 import { checkBackupReferences } from '../kinds/backup.ts';
@@ -50,7 +52,7 @@ export function readJobs(
   return { jobs, diagnostics };
 }
 
-interface Sources {
+interface Sources extends Pick<LoadedApp, 'former'> {
   readonly name: string;
   readonly origin: LoadedApp['origin'];
   readonly directory: string;
@@ -122,6 +124,7 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
           spec,
           template: sources.template,
           texts: sources.texts,
+          ...(sources.former?.length ? { former: sources.former } : {}),
         }
       : null;
   return { name, app, spec, files, jobs, diagnostics: all };
@@ -210,9 +213,13 @@ export function readBundledApp(
 ): CatalogApp {
   const directory = `apps/${name}`;
   const texts: Record<string, string> = {};
-  for (const [path, text] of Object.entries(bundled))
-    if (isStrictlyWithin(path, name) && !/^[^/]+\/(?:app\.yaml|compose\.yaml|README\.md)$/.test(path))
-      texts[path.slice(name.length + 1)] = text;
+  const former: Record<string, string>[] = [];
+  for (const [path, text] of Object.entries(bundled)) {
+    if (!isStrictlyWithin(path, name) || /^[^/]+\/(?:app\.yaml|compose\.yaml|README\.md)$/.test(path)) continue;
+    const [, version, file] = FORMER_FILE.exec(path) ?? [];
+    if (file === undefined) texts[path.slice(name.length + 1)] = text;
+    else former[Number(version) - 1] = { ...former[Number(version) - 1], [file]: text };
+  }
   const template = bundled[`${name}/compose.yaml`];
   return assembleApp(
     {
@@ -222,6 +229,7 @@ export function readBundledApp(
       spec: bundled[`${name}/app.yaml`] ?? '',
       template: template === undefined ? null : { path: `${directory}/compose.yaml`, text: template },
       texts,
+      former,
       entries: [],
       diagnostics: [],
     },

@@ -1,7 +1,10 @@
 // The rendered Compose file and hook jobs of the bundled keycloak app.
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { resolve } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import type { HookPhase } from '../../../../src/core/hook/phase.ts';
 import { renderApp } from '../../../../src/core/render/app/render-app.ts';
@@ -41,6 +44,18 @@ describe('the bundled app keycloak', () => {
       KC_HOSTNAME_STRICT: 'false',
     });
     expect(load().model.networks.database).toEqual({ name: 'pg_default', external: true });
+  });
+
+  it.each([
+    [200, 0],
+    [503, 1],
+  ])('answers the status %i with the health code %i, although one check is up', async (status, code) => {
+    const server = createServer((_, response) => response.writeHead(status).end('{"checks": [{"status": "UP"}]}\n'));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+    const script = load().model.services.keycloak.healthcheck.test.at(-1).replaceAll('$$', '$');
+    const check = spawn('bash', ['-c', script.replace('9000', (server.address() as AddressInfo).port)]);
+    expect((await once(check, 'exit'))[0]).toBe(code);
   });
 
   it('takes another image and a public address', () => {

@@ -1,0 +1,29 @@
+// Names the stacks that still run an earlier template of a bundled app.
+
+import { ignoreFault } from '../../../core/fault.ts';
+import { listFormerStacks } from '../../../core/spec/former-apps.ts';
+import type { OperationContext } from '../../../operations/context.ts';
+import { loadStackAtRevision } from '../../../operations/hooks/load-revision.ts';
+import { type CheckResult, toFailedCheck } from './check-result.ts';
+
+const HELP = 'commit a change that recreates the service, such as a more exact `version`, when a restart suits you';
+
+/** `tip` is the newest commit, which tells the stacks of corrected apps from all others. */
+export async function checkApps(ctx: OperationContext, tip: string, signal: AbortSignal): Promise<CheckResult[]> {
+  const results: CheckResult[] = [];
+  const declared = await ctx.reader.read(tip).catch(ignoreFault);
+  for (const [name, wanted] of declared?.fleet.stacks ?? []) {
+    const applied = listFormerStacks(wanted).length > 0 && ctx.deps.store.applied(name);
+    if (!applied) continue;
+    const check = `app of ${name}`;
+    try {
+      const { stack, snapshot } = await loadStackAtRevision(ctx, applied.revision, name);
+      const { desired } = await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal);
+      const says = 'waits for a corrected template';
+      if (desired.hasFormerTemplate) results.push({ check, ok: true, warning: true, says, help: HELP });
+    } catch (error) {
+      results.push({ ...toFailedCheck(check, error, ''), ok: true, warning: true });
+    }
+  }
+  return results;
+}

@@ -1,0 +1,24 @@
+// The earlier versions of a bundled app. When a release corrects a file, the old one moves to `former/N/` in the app's folder.
+import type { LoadedApp, LoadedStack } from './loaded.ts';
+
+/** Matches a path below `apps/`, and captures the number of the version and the file's own path. */
+export const FORMER_FILE = /^[^/]+\/former\/([1-9]\d*)\/(.+)$/;
+
+/** A stack's `sourceDigest` covers this form, because holds and rollbacks take another digest for a new commit. */
+export function asFirstReleased({ former = [], ...app }: LoadedApp): LoadedApp {
+  const { 'compose.yaml': text = app.template.text, ...texts } = Object.fromEntries(
+    former.toReversed().flatMap((files) => Object.entries(files)),
+  );
+  return { ...app, template: { ...app.template, text }, texts: { ...app.texts, ...texts } };
+}
+
+/** Returns the stack with each earlier template of its app, the newest first. */
+export function listFormerStacks(stack: LoadedStack): readonly LoadedStack[] {
+  if (stack.layout.kind !== 'app') return [];
+  const { app } = stack.layout;
+  const texts = (app.former ?? []).flatMap((files) => files['compose.yaml'] ?? []).reverse();
+  return texts.map((text) => ({
+    ...stack,
+    layout: { kind: 'app', app: { ...app, template: { ...app.template, text } } },
+  }));
+}
