@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createIdentityProvider } from '../../src/adapters/oidc/identity-provider.ts';
 import { parseApi } from '../../src/bootstrap/settings/api.ts';
 import type { Controller } from '../../src/core/spec/kinds/controller.ts';
@@ -194,6 +194,8 @@ describe('OpenID Connect', () => {
       'read-only',
       'user:b_x',
     ],
+    ['the path of a group', { claims: { groups: ['/ops'] } }, 'operator', 'user:7'],
+    ['other paths with its name', { claims: { groups: ['/contractors/ops', '/ops/interns', '//ops'] } }, null],
     ['an unverified address', { claims: { ...ANNA, email_verified: false } }, null],
     ['an address without the flag', { claims: { email: ANNA.email } }, null],
     ['the flag of another address', { claims: { email: ANNA.email }, userInfo: { ...ANNA, email: 'b@x.org' } }, null],
@@ -203,6 +205,23 @@ describe('OpenID Connect', () => {
     expect(await signInAs(answer)).toBe(`${PUBLIC_URL}/${role ? '' : '?signIn=no-role'}#/`);
     expect(await getCaller()).toEqual(role && { name, role, isPerson: true });
     expect(listFailures()).toHaveLength(role ? 0 : 1);
+  });
+
+  it.each([
+    [{ isBasicOnly: true }, '', 'operator'],
+    [{ path: '/o/windlass/' }, '/o/windlass', 'operator'],
+    [{ path: '/o/windlass' }, '/o/windlass/', 'operator'],
+    [{ path: '/o/other/' }, '/o/windlass', null],
+  ])('at a provider with %j, the issuer path "%s" leads to the role %s', async (defaults, path, role) => {
+    const other = await startTestProvider(defaults);
+    onTestFinished(async () => void (await other.close()));
+    await startWith({ ...ROLES, issuer: new URL(other.issuer).origin + path });
+    // The second sign-in uses what the first has learned.
+    for (let count = 0; count < 2; count++) {
+      cookies.clear();
+      await follow(`/oidc/callback${other.authorize(await begin(), { claims: ANNA })}`);
+      expect(await getCaller()).toEqual(role && expect.objectContaining({ role }));
+    }
   });
 
   it('lets nobody in by default', async () => {

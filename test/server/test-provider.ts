@@ -16,7 +16,7 @@ export interface Answer {
 const createKeys = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const encode = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
 
-export async function startTestProvider() {
+export async function startTestProvider({ path = '', isBasicOnly = false } = {}) {
   const keys = createKeys();
   const grants = new Map<string, Answer & { readonly query: URLSearchParams }>();
   let userInfo: object | undefined;
@@ -37,25 +37,32 @@ export async function startTestProvider() {
   };
   const server = createServer(async (request, response) => {
     const form = new URLSearchParams(await text(request));
+    if (isBasicOnly && request.url === '/token') {
+      const [, secret] = atob(request.headers.authorization?.slice('Basic '.length) ?? '').split(':');
+      if (!secret || form.has('client_secret'))
+        return void response.writeHead(401, { 'content-type': 'application/json' }).end('{"error":"invalid_client"}');
+      form.set('client_secret', decodeURIComponent(secret));
+    }
     const routes: Record<string, () => object | null> = {
       '/.well-known/openid-configuration': () => ({
         issuer,
-        authorization_endpoint: `${issuer}/authorize`,
-        token_endpoint: `${issuer}/token`,
-        userinfo_endpoint: `${issuer}/userinfo`,
-        jwks_uri: `${issuer}/keys`,
+        authorization_endpoint: `${base}/authorize`,
+        token_endpoint: `${base}/token`,
+        userinfo_endpoint: `${base}/userinfo`,
+        jwks_uri: `${base}/keys`,
         id_token_signing_alg_values_supported: ['ES256'],
       }),
       '/keys': () => ({ keys: [keys.publicKey.export({ format: 'jwk' })] }),
       '/token': () => exchange(form),
       '/userinfo': () => ({ sub: '7', ...userInfo }),
     };
-    const body = routes[request.url ?? '']?.();
+    const body = routes[request.url?.replace(/.*(?=\/\.well-known)/, '') ?? '']?.();
     response.writeHead(body ? 200 : 400, { 'content-type': 'application/json' });
     response.end(JSON.stringify(body ?? { error: 'invalid_grant' }));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const issuer = base + path;
   return {
     issuer,
     /** Does what the sign-in page at `url` would, and returns the query of the redirect. */

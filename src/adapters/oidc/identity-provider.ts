@@ -27,10 +27,13 @@ export interface IdentityProviderOptions {
 
 /** Contacts the provider only when someone signs in, so that its outage affects nothing else. */
 export function createIdentityProvider(options: IdentityProviderOptions): IdentityProvider {
-  let latest: { readonly configuration: Promise<oidc.Configuration>; readonly atMs: number } | null = null;
-  const configure = (): Promise<oidc.Configuration> => {
-    if (latest === null || performance.now() - latest.atMs > DISCOVERY_INTERVAL_MS)
-      latest = { configuration: discover(options), atMs: performance.now() };
+  const discovered = new Map<boolean, { readonly configuration: Promise<oidc.Configuration>; readonly atMs: number }>();
+  let prefersBasic = false;
+  const configure = (usesBasic = prefersBasic): Promise<oidc.Configuration> => {
+    let latest = discovered.get(usesBasic);
+    if (!latest || performance.now() - latest.atMs > DISCOVERY_INTERVAL_MS)
+      latest = { configuration: discover(options, usesBasic), atMs: performance.now() };
+    discovered.set(usesBasic, latest);
     return latest.configuration;
   };
   return {
@@ -53,7 +56,17 @@ export function createIdentityProvider(options: IdentityProviderOptions): Identi
       explainFailure(async () => {
         const configuration = await configure();
         const checks = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: codeVerifier };
-        const tokens = await oidc.authorizationCodeGrant(configuration, answer, checks);
+        const exchange = async (usesBasic: boolean) => {
+          const tokens = await oidc.authorizationCodeGrant(await configure(usesBasic), answer, checks);
+          prefersBasic = usesBasic;
+          return tokens;
+        };
+        // The metadata does not say which method this client is registered for. A refused client has not used up its code.
+        const usedBasic = prefersBasic;
+        const tokens = await exchange(usedBasic).catch((error: unknown) => {
+          if (options.clientSecretFile === undefined || !isClientRefused(error)) throw error;
+          return exchange(!usedBasic);
+        });
         const claims = tokens.claims();
         if (!claims) throw new Error('the answer has no ID token');
         // Some providers keep the ID token small, and give these claims only on request.
@@ -67,20 +80,38 @@ export function createIdentityProvider(options: IdentityProviderOptions): Identi
   };
 }
 
-async function discover(options: IdentityProviderOptions): Promise<oidc.Configuration> {
+function isClientRefused(error: unknown): boolean {
+  const { status, error: code } = asMap(error);
+  return status === 401 || code === 'invalid_client' || code === 'unauthorized_client';
+}
+
+/** Returns the provider's own name if discovery failed because it differs from the configured one. */
+function getPublishedIssuer(error: unknown): unknown {
+  const { attribute, body } = asMap(asMap(error)['cause']);
+  return attribute === 'issuer' && asMap(body)['issuer'];
+}
+
+async function discover(options: IdentityProviderOptions, usesBasic: boolean): Promise<oidc.Configuration> {
   const issuer = new URL(options.issuer);
   const secret = options.clientSecretFile === undefined ? null : await readClientSecret(options.clientSecretFile);
   const authenticate: oidc.ClientAuth = (server, ...rest) => {
     if (secret === null) return oidc.None()(server, ...rest);
-    // Providers disagree on how to encode the ID and the secret in a Basic header, so the body is the safer place.
+    // Providers disagree on how to encode the ID and the secret in a Basic header, so the body is tried first.
     const takesBody = server.token_endpoint_auth_methods_supported?.includes('client_secret_post');
     const takesHeader = server.token_endpoint_auth_methods_supported?.includes('client_secret_basic');
-    return (takesHeader && !takesBody ? oidc.ClientSecretBasic : oidc.ClientSecretPost)(secret)(server, ...rest);
+    const isBasic = usesBasic || (takesHeader && !takesBody);
+    return (isBasic ? oidc.ClientSecretBasic : oidc.ClientSecretPost)(secret)(server, ...rest);
   };
-  return oidc.discovery(issuer, options.clientId, undefined, authenticate, {
-    [oidc.customFetch]: createFetch(options.caFile),
-    timeout: TIMEOUT_MS / 1_000,
-    execute: [oidc.enableNonRepudiationChecks, ...(issuer.protocol === 'http:' ? [oidc.allowInsecureRequests] : [])],
+  const ask = (url: URL) =>
+    oidc.discovery(url, options.clientId, undefined, authenticate, {
+      [oidc.customFetch]: createFetch(options.caFile),
+      timeout: TIMEOUT_MS / 1_000,
+      execute: [oidc.enableNonRepudiationChecks, ...(issuer.protocol === 'http:' ? [oidc.allowInsecureRequests] : [])],
+    });
+  const otherSpelling = issuer.href.endsWith('/') ? issuer.href.slice(0, -1) : `${issuer.href}/`;
+  return ask(issuer).catch((error: unknown) => {
+    if (getPublishedIssuer(error) !== otherSpelling) throw error;
+    return ask(new URL(otherSpelling));
   });
 }
 
@@ -115,7 +146,7 @@ async function explainFailure<Result>(work: () => Promise<Result>): Promise<Resu
     return await work();
   } catch (error) {
     const { cause, error: code, error_description: description } = error as oidc.ResponseBodyError;
-    const issuer = asMap(cause)['attribute'] === 'issuer' && asMap(asMap(cause)['body'])['issuer'];
+    const issuer = getPublishedIssuer(error);
     const details = [
       getErrorMessage(error),
       code,

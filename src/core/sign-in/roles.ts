@@ -41,9 +41,13 @@ export function readPerson(subject: string, sources: readonly Claims[], groupsCl
 /** `toLowerCase` would also turn other characters, such as the Kelvin sign, into ASCII letters. */
 const foldCase = (address: string): string => address.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 
+/** Keycloak sends a group's path. Only the whole path counts, because a subgroup anywhere may have the same name. */
+export const isInGroup = (groups: Person['groups'], listed: string): boolean =>
+  groups.includes(listed) || (!listed.startsWith('/') && groups.includes(`/${listed}`));
+
 export function findRole({ email, groups }: Pick<Person, 'email' | 'groups'>, members: RoleMembers): Role | null {
   const isMember = (role: Role): boolean =>
-    members[role].groups.some((group) => groups.includes(group)) ||
+    members[role].groups.some((group) => isInGroup(groups, group)) ||
     (email !== null && members[role].emails.map(foldCase).includes(foldCase(email)));
   return (['operator', 'read-only'] as const).find(isMember) ?? null;
 }

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 import { getErrorMessage } from '../../core/fault.ts';
 import type { Challenge, IdentityProvider } from '../../core/sign-in/identity-provider.ts';
-import { findRole, formatPerson, type Person } from '../../core/sign-in/roles.ts';
+import { findRole, formatPerson, isInGroup, type Person } from '../../core/sign-in/roles.ts';
 import type { Access } from '../access.ts';
 import type { RequestContext, Router, ServerContext } from '../context.ts';
 import { RateLimiter } from '../rate-limiter.ts';
@@ -96,7 +96,7 @@ export function mountOidc(
       kind: 'person',
       provider: formatProviderId(oidc),
       email: person.email,
-      groups: listedGroups.filter((group) => person.groups.includes(group)),
+      groups: [...new Set(person.groups)].filter((group) => listedGroups.some((listed) => isInGroup([group], listed))),
     }));
     log({ level: 'info', message: `${name} signed in as ${role} from ${addresses.find(request.env.incoming)}` });
     return openDashboard(request, pending.route);
@@ -106,5 +106,6 @@ export function mountOidc(
 function describeMissingRole(person: Person): string {
   const address = person.email === null ? 'no verified address' : 'a verified address';
   const groups = person.groups.length === 0 ? 'no groups' : `the groups ${person.groups.join(', ')}`;
-  return `${formatPerson(person)} has no role in api.oidc; the provider sent ${address} and ${groups}`;
+  const help = person.email === null ? '; an unverified address never counts, so list a group in `groups`' : '';
+  return `${formatPerson(person)} has no role in api.oidc; the provider sent ${address} and ${groups}${help}`;
 }
