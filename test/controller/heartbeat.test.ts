@@ -91,6 +91,18 @@ it('is a GET of the whole URL, which no error repeats', async () => {
   expect(requests[0]).toBe('GET /api/push/s3cr3t?status=up');
 });
 
+it.each([
+  ['OK', 'delivered'],
+  ['OK (rate limited)', 'delivered'],
+  ['OK (not found)', 'refused'],
+])('counts a 200 with "%s" as %s', async (body, outcome) => {
+  const server = createServer((_, response) => response.end(body));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  expect(await sendHeartbeat({ url, intervalMs: 1 }, { env: {}, nowMs: 0 })).toMatchObject({ outcome });
+});
+
 it.each([{}, { url: 'http://127.0.0.1/', urlFile: 'url' }, { urlFile: 'url', interval: '0s' }])(
   'refuses the settings %j',
   (heartbeat) => {

@@ -24,7 +24,7 @@ export async function post(
   headers: Readonly<Record<string, string>>,
   body: string | undefined,
   attempt: Attempt,
-  results: Readonly<Record<number, SendResult>> = {},
+  results: Readonly<Record<number, SendResult | ((body: string) => SendResult)>> = {},
 ): Promise<SendResult> {
   const { env, signal } = attempt;
   const createError = (problem: string): Error => new SettingsError(`the server cannot be reached: ${problem}`);
@@ -40,19 +40,24 @@ export async function post(
     { env, trust, timeoutMs: TIMEOUT_MS, createError },
   );
   try {
-    return results[response.statusCode ?? 0] ?? (await classifyResponse(response, attempt));
+    const result = results[response.statusCode ?? 0];
+    if (typeof result === 'function') return result(await readBody(response));
+    return result ?? (await classifyResponse(response, attempt));
   } finally {
     response.destroy();
   }
 }
+
+/** A body that is too long or breaks off counts as empty, which leaves the outcome to the status. */
+const readBody = async (response: IncomingMessage): Promise<string> =>
+  (await readAtMost(response, MAX_RESPONSE_BYTES).catch(() => null))?.toString().trim() ?? '';
 
 async function classifyResponse(response: IncomingMessage, attempt: Attempt): Promise<SendResult> {
   const status = response.statusCode ?? 0;
   if (status >= 200 && status < 300) return { outcome: 'delivered' };
   if (status >= 300 && status < 400)
     return { outcome: 'refused', detail: `HTTP ${status}: redirects are not followed; configure the final URL` };
-  // The status decides the outcome, so a body that is too long or breaks off only loses its explanation.
-  const text = (await readAtMost(response, MAX_RESPONSE_BYTES).catch(() => null))?.toString().trim() ?? '';
+  const text = await readBody(response);
   const fields = asMap(parseJson(text));
   // Slack responds with one word. The other services explain the error in a JSON field.
   const reason = [fields['error'], fields['message'], /^[a-z_]{1,50}$/.exec(text)?.[0]].find(

@@ -36,9 +36,15 @@ export const sendNotification = (
 export const sendHeartbeat = (settings: HeartbeatSettings, options: SendOptions): Promise<SendResult> =>
   makeAttempt(
     { ...settings, name: 'heartbeat', kind: 'webhook' },
-    async (attempt) => post(await attempt.readHttpUrl(), {}, undefined, attempt),
+    async (attempt) => post(await attempt.readHttpUrl(), {}, undefined, attempt, { 200: classifyPing }),
     options,
   );
+
+/** Healthchecks.io answers 200 even for a check that it does not know. Its "OK (rate limited)" means that pings do arrive. */
+const classifyPing = (body: string): SendResult =>
+  body === 'OK (not found)'
+    ? { outcome: 'refused', detail: 'the monitor knows no such check; correct the URL in `heartbeat` of windlass.yaml' }
+    : { outcome: 'delivered' };
 
 async function makeAttempt(
   settings: ReceiverSettings,
