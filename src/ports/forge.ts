@@ -25,6 +25,9 @@ export interface PullRequest {
   readonly url: string;
 }
 
+/** The commit with which a merge queue tries a pull request on top of those ahead of it. */
+export type QueuedMerge = Pick<PullRequest, 'number' | 'headCommit' | 'headRef'>;
+
 export interface NewPullRequest {
   readonly headBranch: string;
   readonly baseBranch: string;
@@ -66,6 +69,8 @@ export interface Forge {
   readonly maxCommentBytes: number;
   /** Returns the open pull requests into a branch, newest first, and at most 1,000. */
   listOpenPullRequests(baseBranch: string, signal?: AbortSignal): Promise<readonly PullRequest[]>;
+  /** Returns the entries of the branch's merge queue, at most 100. Only GitHub has one. */
+  listQueuedMerges(baseBranch: string, signal?: AbortSignal): Promise<readonly QueuedMerge[]>;
   /** Returns null if the repository is readable and has no such pull request. */
   getPullRequest(number: number, signal?: AbortSignal): Promise<PullRequest | null>;
   /** Returns the merged pull requests whose `mergeCommit` is `commit`. */

@@ -64,6 +64,10 @@ export class MemoryForge implements Forge {
       .reverse();
   }
 
+  async listQueuedMerges() {
+    return [];
+  }
+
   async getPullRequest(number: number): Promise<PullRequest | null> {
     this.#record('getPullRequest');
     return this.pullRequests.get(number) ?? null;

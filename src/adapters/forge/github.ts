@@ -6,6 +6,8 @@ import { type ForgeUser, type Platform, readTokenUser } from './platform.ts';
 
 /** Later versions no longer return `merge_commit_sha`. */
 const API_VERSION = '2022-11-28';
+/** GitHub builds no more entries at once. */
+const MAX_QUEUED_MERGES = 100;
 
 export function createPlatform(repository: string): Platform {
   const root = `/repos/${repository}`;
@@ -31,6 +33,18 @@ export function createPlatform(repository: string): Platform {
     buildCommitPullRequestsPath: (commit) => `${root}/commits/${commit}/pulls`,
     buildCreateBody: ({ headBranch, baseBranch, title, body }) => ({ head: headBranch, base: baseBranch, title, body }),
     parsePullRequest,
+
+    async listQueuedMerges(api, baseBranch, signal) {
+      const prefix = `heads/gh-readonly-queue/${baseBranch}/pr-`;
+      const path = `${root}/git/matching-refs/${prefix.split('/').map(encodeURIComponent).join('/')}`;
+      // A token that cannot read "Contents" still serves a repository without a queue.
+      const { status, json } = await api.send({ path, accept: [403, 404], signal });
+      return (status >= 400 ? [] : json.list()).slice(0, MAX_QUEUED_MERGES).flatMap((entry) => {
+        const headRef = entry.at('ref').text();
+        const number = /^(\d+)(?:-\w+)?$/.exec(headRef.replace(`refs/${prefix}`, ''))?.[1];
+        return number ? { number: Number(number), headRef, headCommit: entry.at('object').at('sha').commit() } : [];
+      });
+    },
 
     buildCommentList: (number) => ({ path: `${root}/issues/${number}/comments`, query: { per_page: PAGE_SIZE } }),
     buildCommentPath: (_number, id) => `${root}/issues/comments/${id}`,

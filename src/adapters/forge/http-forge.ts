@@ -1,6 +1,6 @@
 // Implements the Forge port for every kind of forge, and loads only the platform that is used.
 import type { ForgeAddress, ForgeKind } from '../../core/forge/address.ts';
-import type { CommitStatus, Forge, ForgeAccess, NewPullRequest, PullRequest } from '../../ports/forge.ts';
+import type { CommitStatus, Forge, ForgeAccess, NewPullRequest, PullRequest, QueuedMerge } from '../../ports/forge.ts';
 import { redactor } from '../process/redact.ts';
 import { ApiClient, type ApiOptions, type ApiRequest } from './api-client.ts';
 import { CommentWriter } from './comment-writer.ts';
@@ -61,6 +61,10 @@ class HttpForge implements Forge {
       if (found.size === MAX_OPEN_PULL_REQUESTS) break;
     }
     return [...found.values()];
+  }
+
+  async listQueuedMerges(baseBranch: string, signal?: AbortSignal): Promise<readonly QueuedMerge[]> {
+    return (await this.#platform.listQueuedMerges?.(this.#api, baseBranch, signal)) ?? [];
   }
 
   async getPullRequest(number: number, signal?: AbortSignal): Promise<PullRequest | null> {

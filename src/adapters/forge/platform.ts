@@ -1,5 +1,5 @@
 // What an adapter must know about one kind of forge. Everything that they have in common is in http-forge.ts.
-import type { CommitStatus, NewPullRequest, PullRequest } from '../../ports/forge.ts';
+import type { CommitStatus, NewPullRequest, PullRequest, QueuedMerge } from '../../ports/forge.ts';
 import type { ApiClient, ApiConventions, ApiRequest } from './api-client.ts';
 import type { JsonValue } from './json-value.ts';
 
@@ -25,6 +25,7 @@ export interface Platform extends ApiConventions {
   buildCreateBody(request: NewPullRequest): unknown;
   /** Returns null while the pull request has no head commit. */
   parsePullRequest(json: JsonValue): PullRequest | null;
+  listQueuedMerges?(api: ApiClient, baseBranch: string, signal?: AbortSignal): Promise<readonly QueuedMerge[]>;
 
   /** The request that lists the comments, oldest first. A POST to its path adds one. */
   buildCommentList(number: number): ApiRequest;

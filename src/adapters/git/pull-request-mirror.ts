@@ -35,7 +35,7 @@ const MAX_TOTAL_BYTES = 512 * MIB;
 const DEADLINE_MS = 2 * 60_000;
 const MAX_CACHED_LISTINGS = 4;
 /** The name comes from the forge, and must not be read as a pattern or as a second refspec. */
-const REF_NAME = /^refs\/[A-Za-z0-9_/-]{1,200}$/;
+const REF_NAME = /^refs\/(?!.*\.\.)[\w./-]{1,200}$/;
 
 export interface PullRequestMirrorOptions {
   readonly upstream: Source;

@@ -34,6 +34,9 @@ const PASS_REHEARSALS_MS = 5 * 60_000;
 /** What is known about one head of a pull request. After a restart, the forge adapter skips unchanged writes. */
 interface Memo {
   readonly head: string;
+  readonly isQueued?: true;
+  /** The same for the pull request's commit in the merge queue. */
+  queued?: Memo;
   changes?: PullRequestChanges & { readonly key: string };
   /** Keeps an oversized head from being downloaded at every poll. */
   fetchFault?: Fault;
@@ -122,23 +125,22 @@ export class PullRequestReporter {
       stop.throwIfAborted();
       await this.#report(pull, follower);
     }
+    for (const queued of open.length > 0 ? await this.#forge.listQueuedMerges(branch, stop) : []) {
+      const pull = open.find(({ number }) => number === queued.number);
+      if (pull) await this.#reportQueued({ ...pull, ...queued });
+    }
     if (pulls.length === 0 && this.#memos.size > 0) await this.#mirror.clear();
     const numbers = new Set(pulls.map(({ number }) => number));
     for (const number of this.#memos.keys()) if (!numbers.has(number)) this.#memos.delete(number);
   }
 
   async #report(pull: FollowedPullRequest, follower: PullRequestFollower): Promise<void> {
-    const { deps } = this.#scope;
     const known = this.#memos.get(pull.number);
     const memo: Memo = known?.head === pull.headCommit ? known : { head: pull.headCommit, loggedCodes: new Set() };
     this.#memos.set(pull.number, memo);
-    if (deps.clock.nowMs() < (memo.retryAtMs ?? 0)) return;
-    const sections = await this.#listSections(pull, memo).catch((error: unknown) => [
-      this.#toFaultSection(pull, memo, error),
-    ]);
-    if (sections === null) return;
-    const maxBytes = this.#forge.maxCommentBytes;
-    const report = composeReport(sections, { head: pull.headCommit, maxBytes, redact: deps.redact });
+    const judged = await this.#judge(pull, memo);
+    if (!judged) return;
+    const { sections, report } = judged;
     follower.storeRequests(
       pull.number,
       sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests),
@@ -147,6 +149,29 @@ export class PullRequestReporter {
     const isWritten = await this.#write(pull, memo, report);
     const isOver = pull.merge ? report.isFinal : pull.closedAtMs !== undefined && !report.outlivesClosing;
     if (isWritten && isOver) follower.delete(pull.number);
+  }
+
+  /** A merge queue waits for the status on its own commit. That also holds the pull requests ahead, so it is judged anew. */
+  async #reportQueued(pull: FollowedPullRequest): Promise<void> {
+    const memo = this.#memos.get(pull.number)!;
+    if (memo.queued?.head !== pull.headCommit)
+      memo.queued = { head: pull.headCommit, isQueued: true, loggedCodes: new Set() };
+    const judged = await this.#judge(pull, memo.queued);
+    if (judged) await this.#write(pull, memo.queued, judged.report);
+  }
+
+  /** Returns null if nothing can be written yet. */
+  async #judge(
+    pull: FollowedPullRequest,
+    memo: Memo,
+  ): Promise<{ sections: readonly Section[]; report: PullRequestReport } | null> {
+    const { clock, redact } = this.#scope.deps;
+    if (clock.nowMs() < (memo.retryAtMs ?? 0)) return null;
+    const sections = await this.#listSections(pull, memo).catch((error: unknown) => [
+      this.#toFaultSection(pull, memo, error),
+    ]);
+    const maxBytes = this.#forge.maxCommentBytes;
+    return sections && { sections, report: composeReport(sections, { head: pull.headCommit, maxBytes, redact }) };
   }
 
   /** Returns null while the controller has not yet fetched the merge. */
@@ -162,8 +187,8 @@ export class PullRequestReporter {
     const signal = AbortSignal.any([stop, AbortSignal.timeout(SECTIONS_DEADLINE_MS)]);
     const { base, changedPaths } = await this.#readChanges(pull, memo, signal);
     const { source } = this.#mirror;
-    const isClosed = pull.closedAtMs !== undefined;
-    const input = { ctx, source, snapshot, head: pull.headCommit, base, changedPaths, mergeCommit, isClosed, signal };
+    const phase = { mergeCommit, isClosed: pull.closedAtMs !== undefined, isQueued: memo.isQueued ?? false };
+    const input = { ctx, source, snapshot, head: pull.headCommit, base, changedPaths, ...phase, signal };
     const sections: Section[] = [];
     for (const provide of this.#providers) {
       const section = await provide(input).catch((error: unknown) => this.#toFaultSection(pull, memo, error));
@@ -208,6 +233,7 @@ export class PullRequestReporter {
       }
     };
     const hasComment =
+      memo.isQueued ||
       (report.isEmpty && !pull.hasComment) ||
       (await attempt('comment', markdown, () => this.#forge.upsertComment(pull.number, context, markdown, stop)));
     const needsPipeline = this.#forge.hasPipelines && pull.merge === null && pull.closedAtMs === undefined;

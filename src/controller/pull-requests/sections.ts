@@ -7,10 +7,12 @@ import { createSpecSection } from '../../operations/pull-requests/spec-section.t
 
 /** Called once per controller, so a provider may keep a cache. */
 export function createSectionProviders(rehearsals: RehearsalRunner | null): readonly SectionProvider[] {
+  const rehearse = rehearsals && createRehearsalSection(rehearsals);
   return [
     createRequestSection(),
     describePolicySection,
     createSpecSection(),
-    ...(rehearsals ? [createRehearsalSection(rehearsals)] : []),
+    // A queued pull request has had its rehearsal, and a second one could outlast the queue's time limit.
+    async (input) => (rehearse && !input.isQueued ? rehearse(input) : null),
   ];
 }

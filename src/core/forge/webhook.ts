@@ -109,6 +109,7 @@ const FETCH_EVENTS = new Set([
   'create',
   'delete',
   'pull_request',
+  'merge_group',
   'push hook',
   'tag push hook',
   'merge request hook',

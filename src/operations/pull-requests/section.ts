@@ -24,6 +24,8 @@ export interface SectionInput {
   readonly mergeCommit: string | null;
   /** True if the pull request was closed without a merge. */
   readonly isClosed?: boolean;
+  /** True if `head` is the commit of a merge queue, which gets only a status. */
+  readonly isQueued?: boolean;
   readonly signal: AbortSignal;
 }
 

@@ -41,6 +41,11 @@ export class GitHubDouble extends ForgeDouble {
     const pull = this.pullRequests[Number(id) - 1];
     const comment = this.comments.find((stored) => stored.id === Number(id));
     if (body.length > 65_536) return invalid('Body is too long (maximum is 65536 characters)');
+    const prefix = /^\/git\/matching-refs\/heads\/(.*)/.exec(path)?.[1];
+    if (prefix !== undefined) {
+      const found = [...this.branches].filter(([name]) => name.startsWith(prefix));
+      return { json: found.map(([name, sha]) => ({ ref: `refs/heads/${name}`, object: { sha } })) };
+    }
     switch (route) {
       case 'GET /pulls': {
         const found = this.pullRequests

@@ -70,6 +70,17 @@ it.each([
     const pipeline = double.startPipeline({ sha: head, ref: headRef });
     await reporter.run();
     expect(double.listInPipeline(pipeline)).toEqual(['windlass: success']);
+  } else {
+    const [queued, other] = [source.push({ ahead: '' }), source.push({ other: '' })];
+    double.branches.set(`gh-readonly-queue/main/pr-1-${base}`, queued);
+    // The second pull request comes from a fork.
+    for (const name of ['main/pr-2', 'staging/pr-1']) double.branches.set(`gh-readonly-queue/${name}-${base}`, other);
+    await reporter.run();
+    await reporter.run();
+    expect(await double.listStatuses(queued)).toMatchObject([{ state, description: 'open ahead,changed success' }]);
+    expect(await double.listStatuses(other)).toEqual([]);
+    expect(await read()).toEqual([[expect.stringContaining('open changed success')], 'success']);
+    expect(fetchedRefs.delete(`refs/heads/gh-readonly-queue/main/pr-1-${base}`)).toBe(true);
   }
 
   await double.merge(1, 'squash');
