@@ -242,7 +242,7 @@ export const FAULTS = {
   },
   SECRET_STORE_FAILED: {
     retry: 'retry',
-    help: "check the reference, and run the command from `secrets.stores` with the controller's user and environment",
+    help: "check the reference, and run the command from `secrets.stores` with the controller's user and environment; `windlass vault refresh` ends the wait between retries",
   },
   SECRET_MISSING: {
     retry: 'manual',

@@ -16,8 +16,11 @@ export interface SecretProvider {
 
 /** The external secret stores. `read` asks a store only for a value that is not cached. */
 export interface SecretStores extends SecretProvider {
-  /** Asks the store again, and returns whether the value has changed. Throws SECRET_STORE_FAILED or SECRET_REFUSED. */
-  refresh(path: string): Promise<boolean>;
+  /**
+   * Asks the store again, and returns whether the value has changed. Throws SECRET_STORE_FAILED or SECRET_REFUSED.
+   * Like `read`, a retry repeats a recent failure without asking.
+   */
+  refresh(path: string, options?: { readonly isRetry?: boolean }): Promise<boolean>;
 }
 
 export interface SopsFiles {

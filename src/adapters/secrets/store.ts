@@ -5,6 +5,7 @@ import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { parseJsonMap } from '../../core/json.ts';
 import type { SecretStore } from '../../core/spec/kinds/controller.ts';
 import { decodeStoreRef } from '../../core/spec/ref.ts';
+import { backoffMs } from '../../core/status/backoff.ts';
 import type { SecretStores } from '../../ports/secret-providers.ts';
 import type { Envelope } from '../../ports/vault.ts';
 import { run } from '../process/run.ts';
@@ -12,6 +13,8 @@ import { run } from '../process/run.ts';
 const TIMEOUT_MS = 30_000;
 const MAX_VALUE_BYTES = 64 * 1024;
 const MAX_PATH_LENGTH = 1_000;
+/** A reference that keeps failing costs about 50 calls a day. 1Password allows a personal account 1,000. */
+const RETRY_DELAYS = { firstMs: 5_000, capMs: 30 * 60_000 };
 
 export interface SecretStoresInput {
   /** By scheme. */
@@ -21,10 +24,12 @@ export interface SecretStoresInput {
   /** The encrypted values, by reference. */
   readonly cache: { get(key: string): string | null; put(key: string, sealed: string): void };
   readonly redactor: { add(value: string): void };
+  readonly nowMs?: () => number;
 }
 
 export function createSecretStores(input: SecretStoresInput): SecretStores {
-  const { envelope, cache, redactor } = input;
+  const { envelope, cache, redactor, nowMs = Date.now } = input;
+  const failures = new Map<string, { readonly error: unknown; readonly count: number; readonly retryAtMs: number }>();
   const opened = new Map<string, { readonly sealed: string; readonly value: string }>();
 
   const readCached = async (key: string): Promise<string | null> => {
@@ -40,7 +45,14 @@ export function createSecretStores(input: SecretStoresInput): SecretStores {
   };
 
   const fetchValue = async (key: string): Promise<string> => {
-    const value = await runStoreCommand(input, decodeStoreRef(key));
+    const failure = failures.get(key);
+    if (failure && nowMs() < failure.retryAtMs) throw failure.error;
+    const value = await runStoreCommand(input, decodeStoreRef(key)).catch((error: unknown) => {
+      const count = (failure?.count ?? 0) + 1;
+      failures.set(key, { error, count, retryAtMs: nowMs() + backoffMs(count, 0.5, RETRY_DELAYS) });
+      throw error;
+    });
+    failures.delete(key);
     redactor.add(value);
     if (value !== (await readCached(key))) cache.put(key, await envelope.seal([await envelope.recipient()], value));
     return value;
@@ -51,7 +63,8 @@ export function createSecretStores(input: SecretStoresInput): SecretStores {
       findStore(input, decodeStoreRef(key));
       return (await readCached(key)) ?? fetchValue(key);
     },
-    async refresh(key) {
+    async refresh(key, { isRetry = false } = {}) {
+      if (!isRetry) failures.delete(key);
       const before = await readCached(key);
       return (await fetchValue(key)) !== before;
     },

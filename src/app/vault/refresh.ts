@@ -14,6 +14,8 @@ export interface RefreshedSecret {
 export async function refreshSecrets({ deps }: OperationContext): Promise<readonly RefreshedSecret[]> {
   const { state, providers } = deps;
   const used = new Set(state.stack.resolveMetadata.list().flatMap(({ secrets }) => secrets.map(({ key }) => key)));
+  // A stack that waits for a value then asks for it at its next attempt, also in a running controller.
+  for (const stack of state.stack.storeReads.ids()) state.stack.storeReads.delete(stack);
   const results: RefreshedSecret[] = [];
   for (const key of state.controller.storeSecrets.ids()) {
     const reference = decodeStoreRef(key);

@@ -32,7 +32,7 @@ export function tokenizeStoreRefs(
   return isChanged ? lines.join('\n') : null;
 }
 
-/** Asks the stores again if this version of the stack is new. Healing and a repeated plan use the cached values. */
+/** Reads each value once for a new version of the stack. Healing, retries and a repeated plan use the cached values. */
 export async function refreshStoreSecrets(
   resolution: Resolution,
   secrets: readonly SecretRef[],
@@ -44,10 +44,17 @@ export async function refreshStoreSecrets(
   if (!stores || keys.length === 0 || secretUse === 'closed') return;
   const known = [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)];
   if (known.some((desired) => desired?.inputDigest === inputDigest)) return;
-  for (const key of keys)
+  const { storeReads } = deps.state.stack;
+  const earlier = storeReads.get(stack.name);
+  const answered = new Map(earlier?.inputDigest === inputDigest ? Object.entries(earlier.answered) : []);
+  const record = (key: string, isAnswered: boolean): void =>
+    storeReads.put(stack.name, { inputDigest, answered: Object.fromEntries(answered.set(key, isAnswered)) });
+  for (const key of keys.filter((key) => !answered.get(key)))
     try {
-      await stores.refresh(key);
+      await stores.refresh(key, { isRetry: answered.has(key) });
+      record(key, true);
     } catch (error) {
+      record(key, false);
       if (!(error instanceof Fault) || deps.state.controller.storeSecrets.get(key) === null) throw error;
       resolution.warn({
         code: 'SECRET_STORE_FAILED',

@@ -51,6 +51,11 @@ export function defineStackScope(store: StateStore) {
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** It survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
+    /** The references to external stores that were asked for one version of the stack, and whether each was answered. */
+    storeReads: define<{ readonly inputDigest: string; readonly answered: Readonly<Record<string, boolean>> }>(
+      'store-reads/',
+      { clearOn: ['uninstall', 'purge', 'drill-end'] },
+    ),
     digestAliases: define<readonly DigestAlias[]>('digest-aliases/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     health: define<HealthRecord>('health/', { clearOn: 'always' }),
