@@ -212,5 +212,6 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
   Recover: { node: 'the node to recover onto; a stack that keeps its name replaces its copy on the old node', ...REQUEST },
   Clone: { stack: 'the stack to copy', target: 'the name of the copy', node: 'the node of the copy', ...REQUEST },
   Move: { stack: 'the stack to move', target: 'its new name', node: 'its new node', ...REQUEST },
+  Upgrade: { stack: 'the stack of the database', service: 'the database, as named in `databases`', ...REQUEST },
   Purge: { stack: 'the stack that owns the volumes', ...REQUEST },
 };

@@ -56,6 +56,7 @@ import { saveValues } from './stacks/save-values.ts';
 import { listStackServices } from './stacks/services.ts';
 import { listStacks } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
+import { readUpgradeTarget } from './stacks/upgrade-target.ts';
 import { measureUsage } from './stacks/usage.ts';
 import { validateFleet } from './stacks/validate.ts';
 import { waitForStack } from './stacks/wait.ts';
@@ -110,6 +111,7 @@ export class App {
       followEvents: expose(ctx, followEvents),
       logs: expose(ctx, streamLogs),
       trace: expose(ctx, traceContainers),
+      upgradeTarget: expose(ctx, readUpgradeTarget),
       validate: exposeDetailed(ctx, validateFleet),
       check: exposeDetailed(ctx, checkPullRequest),
       render: exposeDetailed(ctx, renderStack),

@@ -133,6 +133,9 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   OutsideWindow: "changes wait for the stack's next deploy window",
   PruneGuarded: 'too many stacks were removed from git at once; review and confirm with `windlass prune`',
   HookFailed: 'a hook action failed',
+  UpgradeRequired:
+    'git names another major version of PostgreSQL than that of the files, so the stack keeps its server',
+  UpgradeFailed: 'a major upgrade of PostgreSQL failed; the message says which version the database is in',
   RehearsalFailed: 'the update failed on a copy of the data, so the stack keeps its deployed version',
   RehearsalInconclusive: 'the update could not be tried on a copy of the data, so the stack keeps its deployed version',
   RestoreFailed:

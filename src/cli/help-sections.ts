@@ -45,7 +45,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
   {
     title: 'Requests and trust',
     rows: [
-      { names: ['request'], summary: 'request a restore, recovery, clone, move or purge' },
+      { names: ['request'], summary: 'request a restore, recovery, clone, move, upgrade or purge' },
       'requests',
       { names: ['approve', 'reject'], summary: 'sign your decision on a request' },
       { names: ['trust'], summary: 'manage the trust policy and verify signatures' },

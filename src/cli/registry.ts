@@ -115,6 +115,7 @@ export const COMMANDS: readonly Command[] = [
   request.recover,
   request.clone,
   request.move,
+  request.upgrade,
   request.purge,
   approval.signRequest,
   approval.approve,

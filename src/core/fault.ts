@@ -320,6 +320,14 @@ export const FAULTS = {
     retry: 'manual',
     help: 'fix what prevents the services from scaling back; `windlass apply` or the controller then restores their replica counts',
   },
+  UPGRADE_REQUIRED: {
+    retry: 'manual',
+    help: 'the present server keeps running; see docs/guides/upgrade-postgresql.md, or set `upgrade: image` for the database if its image converts the files itself',
+  },
+  UPGRADE_FAILED: {
+    retry: 'manual',
+    help: 'the message says which version the database is in, and `windlass get STACK` shows what its tools printed; a request runs only once, so another try needs a new one',
+  },
   REHEARSAL_FAILED: {
     retry: 'retry',
     help: 'the rehearsal did not touch the live stack; push a fix or a revert, or repair the data, take a new backup and run `windlass reconcile STACK`',

@@ -15,6 +15,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'observeProject',
         'observeImages',
         'listImageVolumes',
+        'readImageDefaults',
         'readSettings',
         'readFile',
         'readUsage',

@@ -104,6 +104,12 @@ export interface ExecInput {
   readonly onLine: (line: LogLine) => void;
 }
 
+export interface ImageDefaults {
+  readonly environment: Readonly<Record<string, string>>;
+  readonly user: string;
+  readonly command: readonly string[];
+}
+
 export interface RunResult {
   readonly exitCode: number;
   readonly timedOut: boolean;
@@ -155,6 +161,8 @@ export interface ContainerEngine {
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
   /** Returns the paths that a local image declares with `VOLUME`. */
   listImageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]>;
+  /** Returns what a container of a local image has, unless it sets its own. */
+  readImageDefaults(image: string, signal: AbortSignal): Promise<ImageDefaults>;
   /** Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not exist. */
   digestImageContent(id: string, signal: AbortSignal): Promise<string | null>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;

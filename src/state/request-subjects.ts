@@ -33,7 +33,7 @@ export const listOperationStacks = (work: RequestOperation): readonly string[] =
 
 /** Lists the archives that the operation needs until it finishes. */
 export function listOperationArchives(work: RequestOperation): readonly string[] {
-  if (work.operation === 'purge') return [];
+  if (work.operation === 'purge' || work.operation === 'upgrade') return [];
   if (work.operation === 'recover')
     return [work.plan.archive, ...listRecoverSteps(work.plan).map((step) => step.restore.archive)];
   return work.plan.archive === null ? [] : [work.plan.archive];

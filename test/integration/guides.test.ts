@@ -1,18 +1,22 @@
 // Follows getting started and the guides on the real engine, and checks that each command prints what its page shows.
 // guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
-import { describe, expect, it } from 'vitest';
+
+import { beforeAll, describe, expect, it } from 'vitest';
 import { until } from '../e2e/fleet.ts';
+import { ensurePostgresImages } from './app-images/postgres-images.ts';
 import { findDifference, readSteps, type Step } from './guides/steps.ts';
 import { Terminal } from './guides/terminal.ts';
 
 const TRIAL = 'getting-started.md#Create a trial repository';
 const NOTES = 'guides/back-up.md#Deploy a stack with data';
+const POLICY = ['guides/restore.md#Create a policy', 'guides/restore.md#Give the controller the anchor'];
 const BACKUP = 'guides/back-up.md#Take a backup';
 
 /** Each guide, after the pages or sections that it asks for. The longest come first. */
 const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
+  [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
   [TRIAL, 'guides/roll-back.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],
@@ -38,6 +42,8 @@ async function performStep(terminal: Terminal, step: Step): Promise<void> {
 }
 
 describe('a reader can follow', () => {
+  beforeAll(ensurePostgresImages, 900_000);
+
   // They run side by side, because each mostly waits for its deploys to settle.
   for (const path of PATHS)
     it.concurrent(path.filter((page) => !page.includes('#')).join(', '), async ({ onTestFinished }) => {

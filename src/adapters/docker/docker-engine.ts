@@ -41,7 +41,15 @@ import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
-import { digestImageContent, listImageVolumes, loadImage, removeImage, saveImage, tagImage } from './images.ts';
+import {
+  digestImageContent,
+  listImageVolumes,
+  loadImage,
+  readImageDefaults,
+  removeImage,
+  saveImage,
+  tagImage,
+} from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
 import { RegistryDigests } from './registry-digests.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
@@ -308,6 +316,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         digests.read({ client, image, auth, isOnThisHost: options.isOnThisHost, signal }),
       ),
     listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
+    readImageDefaults: (image, signal) => readImageDefaults(client, image, signal),
     digestImageContent: (id, signal) => digestImageContent(client, id, signal),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
     saveImage: (id, signal) => saveImage(client, id, signal),

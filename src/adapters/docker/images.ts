@@ -1,7 +1,9 @@
 // The Engine API calls that compare, tag, transfer and remove local images.
+
 import { Fault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import { LABELS } from '../../core/state/labels.ts';
+import type { ImageDefaults } from '../../ports/container-engine.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
 
@@ -9,6 +11,15 @@ export async function listImageVolumes(client: ApiClient, image: string, signal:
   const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
   const found = await client.json<{ Config?: { Volumes?: object | null } | null }>({ method: 'GET', path, signal });
   return Object.keys(found.Config?.Volumes ?? {});
+}
+
+export async function readImageDefaults(client: ApiClient, image: string, signal: AbortSignal): Promise<ImageDefaults> {
+  const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
+  const { Config } = await client.json<{
+    Config?: { Env?: string[] | null; User?: string; Cmd?: string[] | null } | null;
+  }>({ method: 'GET', path, signal });
+  const variables = (Config?.Env ?? []).map((entry) => entry.split(/=(.*)/s, 2));
+  return { environment: Object.fromEntries(variables), user: Config?.User ?? '', command: Config?.Cmd ?? [] };
 }
 
 interface ApiImageInspect {

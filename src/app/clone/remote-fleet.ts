@@ -5,7 +5,7 @@ import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import { parseRequestPath, requestPath } from '../../core/trust/request/request-file.ts';
 import type { Clone } from '../../ports/clone.ts';
-import type { CloneRemote, RemoteRef } from '../../ports/clone-remote.ts';
+import { type CloneRemote, FETCHED, type RemoteRef } from '../../ports/clone-remote.ts';
 import type { CloneAuthority } from './authority.ts';
 import type { CloneRequestEvaluation, CloneService } from './clone-service.ts';
 
@@ -147,3 +147,6 @@ export async function listRemoteRequestIds({ refs, service, authority }: RemoteF
   );
   return [...new Set([...files.flatMap(({ path }) => parseRequestPath(path) ?? []), ...tagged])];
 }
+
+/** The ref in the clone that points to the tip of the tracked branch. */
+export const getFetchedRef = ({ branch }: RemoteFleet): string => `${FETCHED}/branch/${branch}`;

@@ -1,6 +1,6 @@
 // Adds what the status document knows to the requests of `check`. It never changes whether the check passes.
 import type { StatusDocument, StatusReading } from '../../core/published/document.ts';
-import type { Request } from '../../core/spec/kinds/request.ts';
+import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import { readRequest, requestPath } from '../../core/trust/request/request-file.ts';
@@ -70,7 +70,7 @@ function withoutOutcome(row: RequestRow, isHeadMerged: boolean): CheckedRequest 
 }
 
 function listDoubts(request: Request, { archives, replicaOnly, stacks, omitted }: StatusDocument): readonly string[] {
-  if (request.kind === 'Purge' || (request.kind !== 'Recover' && request.archive === undefined))
+  if (isInPlaceRequest(request) || (request.kind !== 'Recover' && request.archive === undefined))
     return stacks.includes(request.stack) ? [] : [`stack ${request.stack} is neither declared nor deployed`];
   const archive = archives?.find(({ id }) => id === request.archive);
   if (!archive)

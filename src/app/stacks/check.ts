@@ -102,7 +102,7 @@ const EMPTY_HOST: HostFiles = {
 };
 
 /** The host appears empty unless it has the configured overlay. Nothing that is resolved this way is stored. */
-async function withoutHost({ deps }: OperationContext): Promise<OperationContext> {
+export async function withoutHost({ deps }: OperationContext): Promise<OperationContext> {
   const { overlay, isOverlayOnNode } = deps.hostFiles;
   const hasOverlay = overlay !== null && !isOverlayOnNode && (await deps.hostFiles.stat(overlay).catch(ignoreFault));
   return new OperationContext({

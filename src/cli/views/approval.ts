@@ -2,6 +2,7 @@
 
 import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
+import { dropDigest } from '../../core/databases/upgrade.ts';
 import { escapeInvisible } from '../../core/escape-text.ts';
 import { describeAftermath } from '../../core/request/aftermath.ts';
 import {
@@ -36,6 +37,14 @@ function describeOperation(request: Request): readonly string[] {
           ? `Every volume of ${request.stack} is permanently deleted, with all its data.`
           : `The volumes ${request.volumes.join(', ')} of ${request.stack} are permanently deleted, with all their data.`,
         'No backup is taken first: data that is not in an existing archive cannot be recovered.',
+      ];
+    case 'Upgrade':
+      return [
+        `Database ${request.service} of ${request.stack} is down while it is dumped and replayed under ${dropDigest(request.image)}.`,
+        'Its files are replaced once all rows are counted, and the old ones are kept for 7 days.',
+        request.safety === 'none'
+          ? 'The stack is not backed up first (safety: none).'
+          : 'The stack is backed up first, so it can be restored.',
       ];
     case 'Restore':
       return [

@@ -15,11 +15,17 @@ export const formatRehearsal = (rehearsal: Rehearsal): readonly string[] => [
 ];
 
 export function formatRehearsalDetails(rehearsal: Rehearsal): readonly string[] {
-  const { revision, archive, archiveAgeMs, migrations, updateMs, notExercised, log } = rehearsal;
+  const { revision, archive, archiveAgeMs, migrations, updateMs, downtimeMs, notExercised, log } = rehearsal;
   return [
     ...formatRows('commit', [revision.slice(0, 12)]),
     ...formatRows('archive', archiveAgeMs === null ? [] : [`${archive.slice(0, 12)}, ${formatAge(archiveAgeMs)} old`]),
     ...formatRows('update', updateMs === null ? [] : [formatElapsed(updateMs)]),
+    ...formatRows(
+      'downtime',
+      downtimeMs === undefined
+        ? []
+        : [`${formatElapsed(downtimeMs)}  for the upgrade of PostgreSQL, which needs a request`],
+    ),
     ...formatRows(
       'migration',
       migrations.map(({ name, durationMs }) => `${formatElapsed(durationMs)}  ${name}`),

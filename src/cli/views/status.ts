@@ -139,6 +139,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
     ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
+    ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),
   ].join('\n');
 }
 

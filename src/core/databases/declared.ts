@@ -3,7 +3,15 @@ import { readAppBackup } from '../render/app/render-app.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Database } from './recipe.ts';
 
-export function listDatabases({ layout, databases }: Pick<LoadedStack, 'layout' | 'databases'>): readonly Database[] {
+export type DeclaredDatabase = Database & { readonly upgrade?: 'request' | 'image' };
+
+export function listDatabases({
+  layout,
+  databases,
+}: Pick<LoadedStack, 'layout' | 'databases'>): readonly DeclaredDatabase[] {
   const ofApp = layout.kind === 'app' ? readAppBackup(layout.app)?.value?.databases : undefined;
-  return Object.entries({ ...ofApp, ...databases }).map(([service, kind]) => ({ service, kind }));
+  return Object.entries({ ...ofApp, ...databases }).map(([service, value]) => ({
+    service,
+    ...(typeof value === 'string' ? { kind: value } : value),
+  }));
 }

@@ -10,6 +10,8 @@ export function describeAftermath(request: Request): readonly string[] {
   switch (request.kind) {
     case 'Purge':
       return [];
+    case 'Upgrade':
+      return [`${request.stack} is deployed as git declares it. Only a restore leads back to the old version.`];
     case 'Restore':
     case 'Recover':
       return listRequestTargets(request).map((stack) =>

@@ -41,6 +41,8 @@ export const REASONS = [
   'RehearsalFailed',
   'RehearsalInconclusive',
   'RestoreFailed',
+  'UpgradeRequired',
+  'UpgradeFailed',
   'RolledBack',
   'Superseded',
   'NotVerified',

@@ -45,6 +45,7 @@ export type EventReason =
   | 'ReplicationFailed'
   | 'Request'
   | 'Restored'
+  | 'Upgraded'
   | 'Resumed'
   | 'RetiredMarkFailed'
   | 'RetentionTightened'
@@ -95,6 +96,8 @@ export interface RunRecord {
   readonly changes: readonly string[];
   /** What the health check printed that made the run fail, redacted. It may have several lines. */
   readonly healthCheck?: string;
+  /** The last lines of the database tool that made the run fail, redacted. They may quote data, so they are never published. */
+  readonly output?: readonly string[];
   /** The result of a run whose operation is `rehearsal`. Only such a run can be `inconclusive`. */
   readonly rehearsal?: Rehearsal;
   /** Set if `stack` is the temporary copy of a drill or rehearsal. The history of the fleet omits such a run. */

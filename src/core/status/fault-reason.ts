@@ -100,6 +100,8 @@ export const FAULT_REASONS = {
   REPOSITORY_LOCKED: 'Failed',
   SIGNING_KEY_WRONG: 'Failed',
   HOOK_FAILED: 'HookFailed',
+  UPGRADE_REQUIRED: 'UpgradeRequired',
+  UPGRADE_FAILED: 'UpgradeFailed',
   REHEARSAL_FAILED: 'RehearsalFailed',
   REHEARSAL_INCONCLUSIVE: 'RehearsalInconclusive',
   REHEARSAL_NO_DATA: 'RehearsalInconclusive',

@@ -23,6 +23,8 @@ export interface Rehearsal {
   readonly migrations: readonly { readonly name: string; readonly durationMs: number }[];
   /** How long the update took on the copy, including its builds and the settle time. Null if it did not start. */
   readonly updateMs: number | null;
+  /** How long the database was down on the copy. Only an update with a major upgrade has it. */
+  readonly downtimeMs?: number;
   /** What the real update does or has, and the copy did not. */
   readonly notExercised: readonly string[];
   readonly atMs: number;

@@ -14,7 +14,7 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
   for (const { archive, stack } of state.archive.syntheticCommits.list())
     needed.set(archive, formatArchivePin({ kind: 'restored', stack }));
   for (const { plan } of listUnfinishedRestores(deps))
-    needed.set(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
+    if (!plan.upgrade) needed.set(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
   for (const { stack, archives } of state.archive.activeDrills.list())
     for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
   for (const { stack } of deps.store.allApplied()) {

@@ -243,7 +243,7 @@ async function describeDataOrigin(
   }
   const [restore] = state.request.restores
     .list()
-    .filter(({ plan, phase }) => plan.target === stack && phase === 'done')
+    .filter(({ plan, phase }) => plan.target === stack && !plan.upgrade && phase === 'done')
     .toSorted((a, b) => b.endedAtMs - a.endedAtMs);
   // Storage that was created after the restore does not hold the restored data.
   const isRestored = restore && [...createdAt.values()].every((time) => Date.parse(time) <= restore.endedAtMs);

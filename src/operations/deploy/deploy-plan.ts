@@ -1,5 +1,7 @@
 // Builds the plan of a deploy and its digest.
+
 import { createHash } from 'node:crypto';
+import { listDatabases } from '../../core/databases/declared.ts';
 import { planDigest } from '../../engine/digest.ts';
 import type { PlanData } from '../../engine/plan.ts';
 import { findDuePhases, renderPhaseActions } from '../hooks/due-phases.ts';
@@ -22,6 +24,7 @@ export const DEPLOY_STEPS = [
   'materialize',
   'build-images',
   'back-up',
+  'check-databases',
   'pre-hooks',
   'converge',
   'settle',
@@ -30,7 +33,11 @@ export const DEPLOY_STEPS = [
 ] as const;
 
 /** A layer lists these only if one of its stacks may need them, so that other plans keep their digests. */
-const SAFEGUARD_STEPS: readonly string[] = ['rehearse', 'back-up'];
+const OPTIONAL_STEPS: Readonly<Record<string, (stack: EvaluatedStack) => unknown>> = {
+  rehearse: ({ safeguards }) => safeguards,
+  'back-up': ({ safeguards }) => safeguards,
+  'check-databases': ({ stack }) => listDatabases(stack).length > 0,
+};
 
 /** Builds a plan with one target per stack and one phase per non-empty dependency layer. It has no side effects. */
 export function planDeploy(
@@ -45,7 +52,7 @@ export function planDeploy(
     .map((layer, index) => ({
       name: `layer ${index + 1}`,
       steps: DEPLOY_STEPS.filter(
-        (step) => !SAFEGUARD_STEPS.includes(step) || layer.some((name) => byName.get(name)!.safeguards),
+        (step) => !OPTIONAL_STEPS[step] || layer.some((name) => OPTIONAL_STEPS[step]?.(byName.get(name)!)),
       ),
       concurrency,
       targets: layer.map((name) => {

@@ -5,6 +5,7 @@ import type { HookRecord } from '../../core/status/event.ts';
 import { planKey } from '../../engine/cache.ts';
 import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
+import type { VersionChange } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -19,6 +20,13 @@ export interface DeployTarget {
   /** The digest of the state that was observed at planning time. */
   readonly observed: string;
 }
+
+/** Replaces the files of the databases, and starts their new servers. `evaluate` observes the stack again. */
+export type UpgradeDatabases = (
+  changes: readonly VersionChange[],
+  evaluate: () => Promise<EvaluatedStack>,
+  signal: AbortSignal,
+) => Promise<void>;
 
 export interface DeployRun {
   readonly id: string;
@@ -52,6 +60,8 @@ export interface DeployRun {
     evaluated: EvaluatedStack,
     ctx: Pick<StepContext, 'signal' | 'note'>,
   ) => Promise<void>;
+  /** Only a signed upgrade and a rehearsal set it. Any other deploy is held by a new major version. */
+  readonly upgradeDatabases?: UpgradeDatabases | undefined;
   /** Adds a finished hook phase, successful or not, to the run's record. */
   recordHook(stack: string, hook: HookRecord): void;
 }

@@ -54,6 +54,9 @@ export interface DeployOptions {
    * selects the hooks.
    */
   readonly operation?: 'restore';
+  /** Set if the caller holds the stack's lease and has passed the gate, as a restore always has. */
+  readonly isNested?: boolean;
+  readonly upgradeDatabases?: DeployRun['upgradeDatabases'];
   readonly signal?: AbortSignal;
   /** Requests a graceful stop: running steps finish, and no new ones start. */
   readonly stop?: AbortSignal;
@@ -82,8 +85,7 @@ export interface DeployOutcome {
 
 /** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
-  // Only a restore deploys under a lease that it already holds.
-  const isNested = options.operation === 'restore';
+  const isNested = options.isNested || options.operation === 'restore';
   const entries = (options.dryRun ? [] : options.stacks).map(
     (evaluated): GateEntry => ({
       operation: isNested ? 'deploy-step' : getDeployKind(evaluated),
@@ -113,6 +115,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
     stop: options.stop,
+    upgradeDatabases: options.upgradeDatabases,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.getNewest ? { getNewest: options.getNewest } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
@@ -166,7 +169,8 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
           : new Fault('CANCELLED', describeCancellation(store.attempt(stack)), { cause: error })
         : withRestoreHint(failed, store.attempt(stack));
       failures.set(stack, fault);
-      const { healthCheck } = fault.data;
+      const { healthCheck, output } = fault.data;
+      if (Array.isArray(output) && output.length > 0) runs.get(stack)?.update({ output: output.map(deps.redact) });
       if (typeof healthCheck === 'string') runs.get(stack)?.update({ healthCheck });
       const attempt = store.attempt(stack);
       const message = deps.redact(fault.message);

@@ -51,7 +51,7 @@ export type BlockingState = keyof typeof BLOCKING_STATES;
 function detectRestore(deps: Dependencies, { stack, restoring }: GuardSubject): Blocker | null {
   const restore = (restoring ?? listUnfinishedRestores(deps)).find(({ plan }) => plan.target === stack);
   if (!restore) return null;
-  const reason = `the restore ${restore.id} is not finished`;
+  const reason = `the ${restore.plan.upgrade ? 'upgrade' : 'restore'} ${restore.id} is not finished`;
   return { code: 'LOCK_HELD', reason, data: { cure: KEEP_RUNNING }, sinceMs: restore.startedAtMs };
 }
 

@@ -44,7 +44,9 @@ export class RunRecorder {
   }
 
   /** The change is stored with the next hook or with the result. */
-  update(change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'rehearsal'>>): void {
+  update(
+    change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'output' | 'rehearsal'>>,
+  ): void {
     this.#record = { ...this.record, ...change };
   }
 

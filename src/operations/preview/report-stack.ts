@@ -77,6 +77,12 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
       : reportNotPreviewed(name, 'it takes over running containers');
   const report = reportChanges(context, evaluated, prediction);
   if (!fault || fault.code === 'DEPENDENCY_NOT_READY') return report;
+  // The request needs the commit to be merged, so this must not keep it from that.
+  if (fault.code === 'UPGRADE_REQUIRED' && Number(fault.data['to']) > Number(fault.data['from']))
+    return {
+      ...report,
+      diagnostics: [{ ...describeFault(fault), severity: 'warning' }, ...(report.diagnostics ?? [])],
+    };
   if (context.placeholders.occursIn(fault.message)) {
     const note = `The values that were not read decide whether it is refused: ${describeFault(fault).summary}.`;
     return { ...report, outcome: 'not-previewed', notes: [note, ...(report.notes ?? [])] };

@@ -188,14 +188,16 @@ function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): 
 function formatRow({ stack, outcome, code: errorCode, result }: Row): readonly string[] {
   const verdict = `${outcome}${result?.step ? ` at ${code(result.step)}` : ''}${errorCode ? ` (${code(errorCode)})` : ''}`;
   if (!result) return [code(stack), verdict, '', '', '', ''];
-  const { archiveAgeMs, migrations, updateMs, notExercised } = result;
+  const { archiveAgeMs, migrations, updateMs, downtimeMs, notExercised } = result;
   const migrationMs = migrations.reduce((sum, { durationMs }) => sum + durationMs, 0);
   return [
     code(stack),
     verdict,
     archiveAgeMs === null ? '' : formatArchiveAge(archiveAgeMs),
     migrations.length > 0 ? formatTime(migrationMs) : '',
-    updateMs === null ? '' : formatTime(updateMs),
+    updateMs === null
+      ? ''
+      : `${formatTime(updateMs)}${downtimeMs === undefined ? '' : `, database down for ${formatTime(downtimeMs)}`}`,
     String(notExercised.length),
   ];
 }

@@ -31,7 +31,11 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
   return {
     outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
     // Another process holding the lease is no reason to reject the revision, and a gate leaves nothing to undo.
-    rollBack: facts.onFailure === 'rollback' && !facts.isDrift && fault.code !== 'LOCK_HELD' && !isGateCode(fault.code),
+    rollBack:
+      facts.onFailure === 'rollback' &&
+      !facts.isDrift &&
+      !['LOCK_HELD', 'UPGRADE_REQUIRED'].includes(fault.code) &&
+      !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,
     healTimes: null,
   };

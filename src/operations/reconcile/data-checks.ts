@@ -1,6 +1,7 @@
 // The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
 
 import { asFault, type Fault } from '../../core/fault.ts';
+import { findUpgradeHold } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
@@ -30,6 +31,7 @@ interface NodeFindings {
   readonly startsEmpty: readonly string[];
   /** The stacks that the operator allows to lose settings of their running containers. */
   readonly acceptsLoss: readonly string[];
+  readonly upgrades: readonly string[];
 }
 
 /** Runs the storage check on the stacks that have changes, and adds what it finds to their diffs as warnings. */
@@ -61,7 +63,7 @@ export async function findDataFault(
   deps: Dependencies,
   fleet: FleetAccess,
   stack: EvaluatedStack,
-  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss }: NodeFindings,
+  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss, upgrades }: NodeFindings,
 ): Promise<Fault | null> {
   const { name, diff, attempt, applied, resolved } = stack;
   const needsData = !startsEmpty.includes(name);
@@ -81,6 +83,8 @@ export async function findDataFault(
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     otherName: () => needsData && checkOtherName(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
+    majorVersion: () =>
+      !upgrades.includes(name) && findUpgradeHold(deps, stack).catch((error) => asFault(error, 'ENGINE_REFUSED')),
     storage: () => storageFaults.get(name),
     lostSettings: () => !acceptsLoss.includes(name) && checkLosses(deps, stack),
     // Only a deploy writes files, so a stack that is in sync is not inspected.

@@ -22,7 +22,12 @@ export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: Evaluat
   rollback?.digest === evaluated.resolved.desired.digest &&
   (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
 
-const REVISION_CONFLICTS: ReadonlySet<string> = new Set(['FILE_IN_THE_WAY', 'DATA_LEFT_BEHIND', 'DATA_DELETED']);
+const REVISION_CONFLICTS: ReadonlySet<string> = new Set([
+  'FILE_IN_THE_WAY',
+  'DATA_LEFT_BEHIND',
+  'DATA_DELETED',
+  'UPGRADE_REQUIRED',
+]);
 
 export class EffectiveRevisions {
   readonly #deps: Dependencies;
@@ -168,6 +173,7 @@ const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
   'IMAGE_PULL_FAILED',
   'BUILD_FAILED',
   'FILE_IN_THE_WAY',
+  'UPGRADE_REQUIRED',
   'REHEARSAL_FAILED',
   'REHEARSAL_INCONCLUSIVE',
 ]);

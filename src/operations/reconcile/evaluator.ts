@@ -142,6 +142,7 @@ export class StackEvaluator {
       conflicts,
       storageFaults,
       startsEmpty,
+      upgrades: fleetOutgoing.upgrades ?? [],
       acceptsLoss: fleetOutgoing.acceptsLoss ?? [],
     };
     for (const evaluation of evaluations.filter((candidate) => candidate.kind === 'evaluated')) {

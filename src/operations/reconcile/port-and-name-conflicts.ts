@@ -31,6 +31,8 @@ export interface OutgoingStacks {
   readonly startsEmpty?: readonly string[];
   /** The stacks that the operator takes over although settings of their running containers are lost. */
   readonly acceptsLoss?: readonly string[];
+  /** The stacks whose databases the caller upgrades, so that a new major version does not hold them. */
+  readonly upgrades?: readonly string[];
 }
 
 export const NO_OUTGOING_STACKS: OutgoingStacks = { pruned: [], undeclared: [] };

@@ -40,7 +40,7 @@ export function createSubject(
         [stack],
         snapshot,
         await ctx.observer.observe([getProjectName(stack)]),
-        listOutgoingStacks(ctx.deps, snapshot.fleet),
+        { ...listOutgoingStacks(ctx.deps, snapshot.fleet), upgrades: [stack] },
         undefined,
         { updates: 'automatic' },
       );

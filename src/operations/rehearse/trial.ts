@@ -131,7 +131,7 @@ export class Trial {
     ];
 
     note?.(`updating ${this.#copy} to ${this.#subject.revision.slice(0, 7)}`);
-    this.#update = await updateCopy(isolated, evaluated, this.#options);
+    this.#update = await updateCopy(isolated, evaluated, id, this.#options);
     for (const hook of this.#update.hooks) this.#run.addHook(hook);
     this.#step = this.#update.failure?.step ?? 'test';
     if (this.#update.failure) throw this.#update.failure.fault;
@@ -161,7 +161,7 @@ export class Trial {
     const evaluated = await planCopyUpdate(contexts, member, deployed, pins, signal);
     if (evaluated.diff.changes.length === 0) return;
     note?.(`updating ${this.#copy} to the deployed ${applied.revision.slice(0, 7)}`);
-    const { failure } = await updateCopy(contexts.isolated, evaluated, this.#options);
+    const { failure } = await updateCopy(contexts.isolated, evaluated, this.#run.record.id, this.#options);
     if (failure) throw failure.fault;
     await recordAnonymousVolumes(this.#ctx, this.#run.record.id);
   }
@@ -190,6 +190,7 @@ export class Trial {
       archiveAgeMs: madeAtMs === undefined ? null : Math.max(0, startedAtMs - madeAtMs),
       migrations: this.#update?.migrations ?? [],
       updateMs: this.#update?.durationMs ?? null,
+      ...(this.#update?.downtimeMs !== undefined && { downtimeMs: this.#update.downtimeMs }),
       notExercised: [...new Set(this.#gaps.map(redact))],
       atMs: clock.nowMs(),
       durationMs: clock.nowMs() - startedAtMs,

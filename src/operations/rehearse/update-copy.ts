@@ -18,12 +18,14 @@ import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { type CopyOptions, type Member, toCopyName } from '../restore/drill/copies.ts';
 import { type CopyContexts, putCopyCommit, type Revision } from './copy-commit.ts';
 import { listExactImages } from './stored-results.ts';
+import { upgradeCopy } from './upgrade-copy.ts';
 
 /** The names that a result gives the deploy's steps. */
 const STEP_NAMES: Readonly<Record<string, string>> = {
   'pull-images': 'pull',
   materialize: 'files',
   'build-images': 'build',
+  'check-databases': 'upgrade',
   'pre-hooks': 'pre_update',
   converge: 'start',
   'post-hooks': 'post_update',
@@ -33,6 +35,7 @@ export interface CopyUpdate {
   readonly hooks: readonly HookRecord[];
   readonly migrations: Rehearsal['migrations'];
   readonly durationMs: number;
+  readonly downtimeMs: number | undefined;
   readonly failure: { readonly step: string; readonly fault: Fault } | null;
 }
 
@@ -85,11 +88,13 @@ export function followVolumes(
 export async function updateCopy(
   ctx: OperationContext,
   evaluated: EvaluatedStack,
+  run: string,
   { signal, note }: CopyOptions,
 ): Promise<CopyUpdate> {
   const { clock } = ctx.deps;
   const { name } = evaluated;
   const startedAtMs = clock.nowMs();
+  let downtimeMs: number | undefined;
   let step = 'start';
   const { failures, runs } = await deploy({
     ctx,
@@ -97,6 +102,12 @@ export async function updateCopy(
     layers: [[name]],
     trigger: 'rehearsal',
     signal,
+    upgradeDatabases: upgradeCopy(
+      ctx,
+      run,
+      (line) => note?.(`on the copy: ${line}`),
+      (ms) => (downtimeMs = ms),
+    ),
     progress: {
       onStepStart(_phase, _target, started) {
         step = STEP_NAMES[started] ?? started;
@@ -116,6 +127,7 @@ export async function updateCopy(
     hooks,
     migrations: [...listHookMigrations(hooks), ...(await listOneShots(ctx, evaluated, startedAtMs))],
     durationMs,
+    downtimeMs,
     failure: fault && { step: String(fault.data['phase'] ?? step), fault },
   };
 }

@@ -1,6 +1,11 @@
 // Finds the remote nodes that a request needs now. A request waits for them, and does not fail.
 import { Fault } from '../../core/fault.ts';
-import { listRequestSources, listRequestTargets, type Request } from '../../core/spec/kinds/request.ts';
+import {
+  isInPlaceRequest,
+  listRequestSources,
+  listRequestTargets,
+  type Request,
+} from '../../core/spec/kinds/request.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
@@ -18,7 +23,7 @@ async function findRemoteOutage(ctx: OperationContext, stacks: readonly string[]
 
 /** For a request that is not claimed. An archive stands in for its stack, except in a move, which must stop it. */
 export function findRequestOutage(ctx: OperationContext, request: Request): Promise<Fault | null> {
-  const needsSource = request.kind === 'Purge' || request.kind === 'Move' || request.archive === undefined;
+  const needsSource = isInPlaceRequest(request) || request.kind === 'Move' || request.archive === undefined;
   return findRemoteOutage(ctx, [...(needsSource ? listRequestSources(request) : []), ...listRequestTargets(request)]);
 }
 
@@ -39,7 +44,7 @@ export function findOperationOutage(ctx: OperationContext, id: string, work: Req
 function listNeededStacks({ deps }: OperationContext, id: string, work: RequestOperation): readonly string[] {
   if (work.operation === 'purge') return [work.plan.stack];
   if (work.operation === 'recover') return work.plan.layers.flat().map(({ target }) => target);
-  if (work.operation === 'restore') return [work.plan.target];
+  if (work.operation === 'restore' || work.operation === 'upgrade') return [work.plan.target];
   const { stack, target } = work.plan;
   const record = deps.state.request.clones.get(id);
   if (work.operation === 'clone') return (record?.archive ?? work.plan.archive) === null ? [stack, target] : [target];

@@ -1,6 +1,6 @@
 // Finds the data that the archives of a request leave out, so that approvers know what it will not bring back.
 import { describeUncoveredData } from '../../core/archive/partial.ts';
-import type { Request } from '../../core/spec/kinds/request.ts';
+import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -12,7 +12,7 @@ export interface PartialArchive {
 
 /** Reads only manifests. Throws ARCHIVE_* for a missing or untrusted archive. */
 export async function listPartialArchives(deps: Dependencies, request: Request): Promise<readonly PartialArchive[]> {
-  if (request.kind === 'Purge' || request.archive === undefined) return [];
+  if (isInPlaceRequest(request) || request.archive === undefined) return [];
   const { archives } = requireArchiveTools(deps);
   const members =
     request.kind === 'Recover'

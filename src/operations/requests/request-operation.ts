@@ -2,7 +2,7 @@
 
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
-import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
+import { getRecoverTarget, getRequestTarget, isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
@@ -16,6 +16,7 @@ import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
+import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 import { findRequestOutage } from './request-nodes.ts';
 
@@ -53,6 +54,8 @@ export async function planRequestOperation(
         const planned = await planTransfer(ctx, { ...request, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
+      case 'Upgrade':
+        return { kind: 'plan', work: { operation: 'upgrade', plan: await planUpgrade(ctx, request, signal) } };
       case 'Recover': {
         const planned = await planRecover(ctx, request, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'recover', plan: planned.plan } };
@@ -91,7 +94,7 @@ function describeSecondWriter({ deps }: OperationContext, request: Request): str
 
 /** Returns help for a port conflict, or '' for other faults. A signed request cannot be edited to use another port. */
 function formatPortHelp(request: Request, { code, data }: Fault): string {
-  if (code !== 'PORT_TAKEN' || request.kind === 'Purge' || typeof data['service'] !== 'string') return '';
+  if (code !== 'PORT_TAKEN' || isInPlaceRequest(request) || typeof data['service'] !== 'string') return '';
   let name = data['service'];
   if (request.kind === 'Recover') {
     const stack = request.stacks.find((source) => getRecoverTarget(request, source) === data['stack']);
@@ -111,6 +114,8 @@ function computePlanDigest(work: RequestOperation): string {
       return purgeDigest(work.plan);
     case 'restore':
       return computeRestoreDigest(work.plan);
+    case 'upgrade':
+      return computeUpgradeDigest(work.plan);
     case 'recover':
       return computeRecoverDigest(work.plan);
     default:
@@ -128,7 +133,10 @@ export function findConflictingRecord({ deps }: OperationContext, id: string, wo
     (work.operation === 'recover' && deps.state.request.recoveries.get(id) !== null) ||
     ((work.operation === 'clone' || work.operation === 'move') && deps.state.request.clones.get(id) !== null);
   if (hasRecord) return id;
-  const names = work.operation === 'restore' ? [id] : listRestoreTargets(work).map((target) => `${id}-${target}`);
+  const names =
+    work.operation === 'restore' || work.operation === 'upgrade'
+      ? [id]
+      : listRestoreTargets(work).map((target) => `${id}-${target}`);
   return names.find((name) => deps.state.request.restores.get(name) !== null) ?? null;
 }
 
@@ -162,7 +170,7 @@ export async function executeRequestOperation(
   const trigger = formatRequestTrigger(id);
   const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
   if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
-  if (work.operation !== 'restore') {
+  if (work.operation !== 'restore' && work.operation !== 'upgrade') {
     const archiveLive = async (stack: string, move?: string, skipped: readonly string[] = []) =>
       (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move, skipped }) })).archive;
     return runClone(ctx, work.plan, { ...withSafetyBackup, id, backUpSource: archiveLive });
@@ -170,6 +178,12 @@ export async function executeRequestOperation(
   if (ctx.deps.state.request.restores.get(id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
   else await resumeRestore(ctx, id, withSafetyBackup);
   const record = ctx.deps.state.request.restores.get(id);
+  if (work.operation === 'upgrade') {
+    if (record?.phase !== 'done' || record.fault)
+      throw new Fault('UPGRADE_FAILED', record?.fault?.message ?? 'the upgrade did not finish');
+    const { service, from, to } = work.plan.upgrade;
+    return `upgraded database ${service} of ${work.plan.target} from PostgreSQL ${from} to ${to}`;
+  }
   if (record?.phase !== 'done')
     throw new Fault(
       'RESTORE_FAILED',

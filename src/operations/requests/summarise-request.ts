@@ -6,7 +6,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
-import { listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
+import { isInPlaceRequest, listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
@@ -85,7 +85,7 @@ async function describeArchive(
   listing: SummaryInput['listing'],
   warnings: Set<string>,
 ): Promise<RequestedArchive | null> {
-  if (request.kind === 'Purge' || request.archive === undefined) return null;
+  if (isInPlaceRequest(request) || request.archive === undefined) return null;
   const id = request.archive;
   const { archives } = requireArchiveTools(deps);
   const { bytes, signature } = await archives.store.manifest(id);

@@ -19,15 +19,12 @@ import { releaseUsers } from './switch/data-switch.ts';
 import { recordOverlayFiles } from './switch/restored-files.ts';
 
 export async function finishRestore(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { store, state, clock } = journal.ctx.deps;
-  const { plan, id } = journal.record;
+  const { store, clock } = journal.ctx.deps;
+  const { plan } = journal.record;
   const { target } = plan;
   const nowMs = clock.nowMs();
-  await releaseUsers(journal, signal);
-  state.request.switchLocks.delete(id);
-  retainReplacedData(journal, nowMs);
+  await endSwitch(journal, signal);
   recordOverlayFiles(journal.ctx.deps, plan);
-  await removeSwitchedCopies(journal, signal);
   const live = await readCurrentFleet(journal.ctx).catch(() => null);
   const declared = live?.fleet.stacks.get(target)?.sourceDigest;
   // The restore has started the stack, so an earlier manual stop no longer applies.
@@ -47,6 +44,15 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
     revision: plan.commit,
   });
   journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
+}
+
+export async function endSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { state, clock } = journal.ctx.deps;
+  const nowMs = clock.nowMs();
+  await releaseUsers(journal, signal);
+  state.request.switchLocks.delete(journal.record.id);
+  retainReplacedData(journal, nowMs);
+  await removeSwitchedCopies(journal, signal);
 }
 
 function retain(

@@ -3,6 +3,7 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { putGeneration } from '../../state/data-generations.ts';
+import type { RestorePhase } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
@@ -33,6 +34,7 @@ import { rollBack } from './roll-back.ts';
 import { removeStagedData, stageData } from './stage-data.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
+import { isUpgrade, runUpgrade } from './upgrade/run-upgrade.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -56,7 +58,7 @@ export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: str
 export async function restore(parent: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
   const ctx = openRestoreContext(parent, plan);
   const { store, state, clock } = ctx.deps;
-  if (computeSyntheticId(plan.made) !== plan.commit)
+  if (!plan.upgrade && computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
   if ((store.applied(plan.target)?.desired.digest ?? null) !== plan.live)
     throw new Fault('PLAN_STALE', `stack ${plan.target} has changed since the plan was created`);
@@ -122,6 +124,11 @@ async function runRestore(journal: RestoreJournal, options: RestoreOptions): Pro
   const { id, phase } = journal.record;
   state.runningRestores.add(id);
   try {
+    if (isUpgrade(journal))
+      return await runUpgrade(journal, {
+        ...options,
+        takeSafetyArchive: () => takeSafetyArchive(journal, options, 'begun'),
+      });
     if (phase !== 'back') {
       try {
         await runPhases(journal, options);
@@ -162,12 +169,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
     await unquiesceStack(journal.ctx, target, signal);
     openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
-    const safetyArchive = journal.plan.safety ? await options.backup(target, 'safety') : null;
-    if (safetyArchive === null) journal.save({ phase: 'archived' });
-    else {
-      state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: journal.record.id }));
-      journal.report('live data', `archived as ${safetyArchive}`, { phase: 'archived', safetyArchive });
-    }
+    await takeSafetyArchive(journal, options, 'archived');
   }
   signal.throwIfAborted();
   if (journal.record.phase === 'archived') await restoreSecrets(journal, signal);
@@ -213,6 +215,16 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   }
   forgetPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
   await finishRestore(journal, signal);
+}
+
+async function takeSafetyArchive(journal: RestoreJournal, options: RestoreOptions, phase: RestorePhase): Promise<void> {
+  if (!journal.plan.safety) return journal.save({ phase });
+  const safetyArchive = await options.backup(journal.plan.target, 'safety');
+  journal.ctx.deps.state.archive.pins.put(
+    safetyArchive,
+    formatArchivePin({ kind: 'safety', restore: journal.record.id }),
+  );
+  journal.report('live data', `archived as ${safetyArchive}`, { phase, safetyArchive });
 }
 
 function prepare(journal: RestoreJournal): void {

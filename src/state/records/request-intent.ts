@@ -1,7 +1,7 @@
 // The operation that a claimed request runs.
 import type { ClonePlan } from './clone.ts';
 import type { RecoverPlan } from './recover.ts';
-import type { RestorePlan } from './restore-plan.ts';
+import type { RestorePlan, UpgradePlan } from './restore-plan.ts';
 
 export interface PurgePlan {
   readonly stack: string;
@@ -13,5 +13,6 @@ export interface PurgePlan {
 export type RequestOperation =
   | { readonly operation: 'purge'; readonly plan: PurgePlan }
   | { readonly operation: 'restore'; readonly plan: RestorePlan }
+  | { readonly operation: 'upgrade'; readonly plan: UpgradePlan }
   | { readonly operation: 'recover'; readonly plan: RecoverPlan }
   | { readonly operation: 'clone' | 'move'; readonly plan: ClonePlan };

@@ -1,8 +1,12 @@
 // The plan of a restore. It is stored and hashed, so its properties must not change.
+
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
+import type { ImagePin } from '../../core/state/image-pin.ts';
+import type { DataLocation } from '../../ports/data-mover.ts';
+import type { SwitchTarget } from './data-switch.ts';
 import type { SyntheticCommit } from './synthetic-commit.ts';
 
 export interface RestoreOverrides {
@@ -100,6 +104,35 @@ export interface RestorePlan {
   readonly replaced: readonly ReplacedData[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
+  readonly upgrade?: DatabaseUpgrade;
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
+}
+
+/**
+ * An upgrade is a restore whose data comes from the old server, and so shares its guards, its switch and its recovery.
+ * `commit` is git's, and `archive` and `made` are empty.
+ */
+export type UpgradePlan = RestorePlan & { readonly upgrade: DatabaseUpgrade };
+
+export interface DatabaseUpgrade {
+  readonly service: string;
+  /** The major versions. */
+  readonly from: number;
+  readonly to: number;
+  readonly image: ImagePin;
+  /** The user that the new container starts as, or an empty string. */
+  readonly user: string;
+  /** The storage of the old files. Usually it is the target's `live`. */
+  readonly source: DataLocation;
+  readonly target: SwitchTarget;
+  readonly oldLayout: DataLayout;
+  readonly newLayout: DataLayout;
+}
+
+export interface DataLayout {
+  /** Where the server mounts the storage. */
+  readonly mount: string;
+  /** The data directory, relative to `mount`. */
+  readonly directory: string;
 }

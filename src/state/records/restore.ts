@@ -48,6 +48,10 @@ export interface RestoreRecord {
   readonly isHandover?: true;
   /** `due` until the data of a failed handover is archived. Null if no service had started. */
   readonly rescue?: 'due' | { readonly archive: string } | null;
+  /** When an upgrade began to stop the old server. */
+  readonly downSinceMs?: number;
+  /** The IDs and start times of that server's containers, which must not change until the switch. */
+  readonly stoppedServer?: string;
   readonly fault: { readonly code: string; readonly message: string } | null;
   /** The status of each step and resource, for display. The keys appear in JSON output and must not change. */
   readonly items: Readonly<Record<string, string>>;

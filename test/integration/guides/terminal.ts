@@ -13,9 +13,15 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { PROGRAM } from '../../program.ts';
 import { freePort } from '../../servers.ts';
+import { POSTGRES } from '../app-images/postgres-images.ts';
 
 const STACKS = /\b(?:greeter|shop|mailer|notes|blog|wiki|clock)/g;
-const IMAGES = { 'busybox:1.36': 'windlass-test/busybox:1', 'busybox:1.37': 'windlass-test/busybox:2' };
+const IMAGES = {
+  'busybox:1.36': 'windlass-test/busybox:1',
+  'busybox:1.37': 'windlass-test/busybox:2',
+  'postgres:15': `${POSTGRES}:15`,
+  'postgres:18': `${POSTGRES}:18`,
+};
 const ADDRESSES = /127\.0\.0\.1:\d+/g;
 
 /** The shell reports the first failure of each script that it is sent, because `set -e` would end it. */

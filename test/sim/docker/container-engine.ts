@@ -382,6 +382,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
     readRegistryDigest: (image, signal) =>
       call({ method: 'readRegistryDigest', mutating: false, target: image, signal }, () => readSimDigest(world, image)),
     listImageVolumes: () => Promise.reject(new Fault('ENGINE_REFUSED', 'the simulator knows no image volumes')),
+    readImageDefaults: async () => ({ environment: {}, user: '', command: [] }),
     digestImageContent: (id, signal) =>
       call({ method: 'digestImageContent', mutating: false, target: id, signal }, () => {
         const found = engine.images.has(id) ? id : engine.imageId(id);

@@ -15,7 +15,7 @@ const renderLines = (lines: readonly string[]) =>
   ));
 
 export function RehearsalDetails({ rehearsal }: { readonly rehearsal: Rehearsal }) {
-  const { archive, archiveAgeMs, updateMs, migrations, notExercised, log } = rehearsal;
+  const { archive, archiveAgeMs, updateMs, downtimeMs, migrations, notExercised, log } = rehearsal;
   return (
     <>
       {log.length > 0 && <ContainerOutput title="Last log lines" text={log.join('\n')} />}
@@ -30,6 +30,7 @@ export function RehearsalDetails({ rehearsal }: { readonly rehearsal: Rehearsal 
             ),
           ],
           ['Update', updateMs !== null && formatDuration(updateMs)],
+          ['Database down', downtimeMs !== undefined && formatDuration(downtimeMs)],
           [
             'Migration',
             renderLines(migrations.map(({ name, durationMs }) => `${formatDuration(durationMs)}, ${name}`)),

@@ -1,13 +1,14 @@
 // The CloneRemote port: fetches into a private ref namespace and pushes statements, with the operator's credentials.
+
 import { Fault } from '../../../core/fault.ts';
 import type { CloneRemote, PushInput, PushResult, RemoteRef } from '../../../ports/clone-remote.ts';
+import { FETCHED } from '../../../ports/clone-remote.ts';
 import { redactor } from '../../process/redact.ts';
 import { ProcessError, type Run, type RunOutput } from '../../process/run.ts';
 import { type CloneGit, tailGitOutput } from './run-git.ts';
 
 const NETWORK_MS = 5 * 60_000;
 const CREDENTIAL_MS = 20_000;
-const FETCHED = 'refs/windlass/fetched';
 const TAGS = 'refs/tags/windlass/';
 /** The remote refs to fetch, and their folders below FETCHED. GitLab names pull requests differently. */
 const SOURCES = [

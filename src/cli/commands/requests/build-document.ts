@@ -143,3 +143,15 @@ export function buildMoveDocument([stack]: readonly string[], flags: Flags): Req
     ...readOverrides(flags),
   });
 }
+
+export function buildUpgradeDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  const mounts = listFlag(flags, 'mount');
+  return omitUndefined({
+    ...buildHeader('Upgrade'),
+    stack,
+    service: textFlag(flags, 'service'),
+    image: textFlag(flags, 'image'),
+    mounts: mounts.length === 0 ? undefined : mounts,
+    safety: textFlag(flags, 'safety'),
+  });
+}

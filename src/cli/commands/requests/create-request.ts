@@ -16,7 +16,7 @@ import {
   findPendingRequest,
   markPending,
 } from '../../../app/clone/publish-request.ts';
-import { fetchFleet, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
+import { fetchFleet, getFetchedRef, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
 import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
@@ -55,7 +55,8 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
     expiresMs: instantFlag(flags, 'expires', service.nowMs()),
   };
 
-  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, given);
+  const completed = await completeUpgrade(context, service, fleet ? getFetchedRef(fleet) : 'HEAD', given);
+  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, completed);
   const pending =
     fleet &&
     (await findPendingRequest(fleet, reason === undefined ? document : { ...document, reason }, {
@@ -94,6 +95,18 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
   return publishRequest(context, { local, authority, draft, signed, approval, target });
+}
+
+/** Takes what the flags of an upgrade leave open from the commit that the request is based on. */
+async function completeUpgrade(
+  { open, call }: CommandContext,
+  { clone }: CloneService,
+  ref: string,
+  given: RequestDocument,
+): Promise<RequestDocument> {
+  if (given['kind'] !== 'Upgrade' || (given['service'] && given['image'] && given['mounts'])) return given;
+  const { app } = await open('snapshot', { source: clone.folder, ref, state: undefined });
+  return { ...given, ...(await app.stacks.upgradeTarget({ ...given, stack: String(given['stack']) }, call)) };
 }
 
 interface CreatedRequest {

@@ -1,4 +1,4 @@
-// `windlass request purge|restore|recover|clone|move`: the commands that create requests, and their flags.
+// `windlass request purge|restore|recover|clone|move|upgrade`: the commands that create requests, and their flags.
 import type { Command, Flag } from '../../command.ts';
 import { publishFlags } from '../../publish.ts';
 import {
@@ -7,6 +7,7 @@ import {
   buildPurgeDocument,
   buildRecoverDocument,
   buildRestoreDocument,
+  buildUpgradeDocument,
 } from './build-document.ts';
 import { createRequest } from './create-request.ts';
 
@@ -58,8 +59,9 @@ const images: Flag = {
   value: 'archived|current',
   help: 'run the archived images, or those that are deployed or tagged now; default archived',
 };
+const safety: Flag = { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' };
 const restoreFlags: Readonly<Record<string, Flag>> = {
-  safety: { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' },
+  safety,
   // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
   then: {
     type: 'string',
@@ -194,4 +196,31 @@ export const move: Command = {
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildMoveDocument),
+};
+
+export const upgrade: Command = {
+  path: ['request', 'upgrade'],
+  summary: 'request a major upgrade of PostgreSQL',
+  details:
+    'Commit the new image first. Creates a signed commit and tag on the current branch, or with --pr or --push on top of the main branch. Once it is approved under the rule for restores, the controller dumps the database, replays it under the new version and deploys the stack.',
+  usage: 'STACK --reason TEXT',
+  example: 'windlass request upgrade shop --reason "PostgreSQL 18"',
+  arity: [1, 1],
+  flags: {
+    service: { type: 'string', value: 'NAME', help: "the database; default: the stack's only PostgreSQL" },
+    image: {
+      type: 'string',
+      value: 'IMAGE@DIGEST',
+      help: "the new image; default: the one in git, with its digest on this machine's engine or in the registry",
+    },
+    mount: {
+      type: 'string',
+      multiple: true,
+      value: 'SOURCE:PATH',
+      help: 'the mount that gets the new files; default: the writable mounts in git',
+    },
+    safety,
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, buildUpgradeDocument),
 };

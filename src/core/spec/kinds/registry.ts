@@ -6,7 +6,7 @@ import { Controller } from './controller.ts';
 import { Fleet } from './fleet.ts';
 import { Job } from './job.ts';
 import { Policy } from './policy.ts';
-import { Clone, Move, Purge, Recover, Restore } from './request.ts';
+import { Clone, Move, Purge, Recover, Restore, Upgrade } from './request.ts';
 import { Stack } from './stack.ts';
 
 export const KINDS = {
@@ -22,6 +22,7 @@ export const KINDS = {
   Clone,
   Move,
   Purge,
+  Upgrade,
 } as const;
 export type Kind = keyof typeof KINDS;
 
@@ -38,6 +39,7 @@ export interface DocumentByKind {
   readonly Clone: Clone;
   readonly Move: Move;
   readonly Purge: Purge;
+  readonly Upgrade: Upgrade;
 }
 
 export const API_VERSION = 'windlass/v1';

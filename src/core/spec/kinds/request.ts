@@ -206,13 +206,55 @@ export const Purge = Type.Object(
 );
 export type Purge = Static<typeof Purge>;
 
-export const REQUEST_KINDS = ['Restore', 'Recover', 'Clone', 'Move', 'Purge'] as const;
+export const Upgrade = Type.Object(
+  {
+    ...documentHeader('Upgrade'),
+    stack: StackId,
+    service: Service,
+    image: Type.String({
+      pattern: '^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,400}@sha256:[0-9a-f]{64}$',
+      description: 'the image in git, followed by `@sha256:` and its digest in the registry, or its ID if it has none',
+    }),
+    mounts: Type.Array(
+      Type.String({
+        pattern: '^[^\\u0000-\\u001f]{1,1000}:/[^\\u0000-\\u001f]{0,1000}$',
+        description: 'a mount as VOLUME:PATH or FOLDER:PATH',
+      }),
+      {
+        minItems: 1,
+        maxItems: 200,
+        uniqueItems: true,
+        description: 'the mounts of the new server; its data directory must be in one of them',
+      },
+    ),
+    safety,
+    ...commonFields,
+  },
+  {
+    ...strict,
+    title: 'Windlass Upgrade',
+    description: 'Requests the upgrade of a PostgreSQL database to the major version in git.',
+  },
+);
+export type Upgrade = Static<typeof Upgrade>;
+
+export const REQUEST_KINDS = ['Restore', 'Recover', 'Clone', 'Move', 'Purge', 'Upgrade'] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
-export type Request = Restore | Recover | Clone | Move | Purge;
+export type Request = Restore | Recover | Clone | Move | Purge | Upgrade;
 export type RequestOperation = Lowercase<RequestKind>;
 
 export const getRequestOperation = (request: Request): RequestOperation =>
   request.kind.toLowerCase() as RequestOperation;
+
+/** An upgrade replaces data as a restore does, so the same people decide about it. */
+export function getRuledOperation(request: Request): Exclude<RequestOperation, 'upgrade'> {
+  const operation = getRequestOperation(request);
+  return operation === 'upgrade' ? 'restore' : operation;
+}
+
+/** Such a request works on the stack's live data, and has neither an archive nor a target. */
+export const isInPlaceRequest = (request: Request): request is Purge | Upgrade =>
+  request.kind === 'Purge' || request.kind === 'Upgrade';
 
 const placeOnNode = (stack: string, node: string | undefined): string =>
   node === undefined ? stack : formatStackId(getProjectName(stack), node);
@@ -234,7 +276,7 @@ export function listReplacedStacks(request: Pick<Recover, 'stacks' | 'rename' | 
 }
 
 export const listRequestArchives = (request: Request): readonly string[] => [
-  ...(request.kind === 'Purge' || request.archive === undefined ? [] : [request.archive]),
+  ...(isInPlaceRequest(request) || request.archive === undefined ? [] : [request.archive]),
   ...(request.kind === 'Recover' ? (request.moreArchives ?? []) : []),
 ];
 
@@ -244,7 +286,7 @@ export const listRequestSources = (request: Request): readonly string[] =>
 /** Lists the stacks that the request creates or restores from an archive. */
 export function listRequestTargets(request: Request): readonly string[] {
   if (request.kind === 'Recover') return request.stacks.map((stack) => getRecoverTarget(request, stack));
-  return request.kind === 'Purge' ? [] : [getRequestTarget(request)];
+  return isInPlaceRequest(request) ? [] : [getRequestTarget(request)];
 }
 
 /**

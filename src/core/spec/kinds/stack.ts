@@ -118,9 +118,29 @@ export const HostPath = Type.String({
   description: 'an absolute path other than `/`, without wildcards, `.` or `..`',
 });
 
+const DatabaseKind = oneOf(DATABASE_KINDS, { description: '`postgres`, `mariadb` or `mysql`' });
+
 export const Databases = mapOf(
   Service,
-  oneOf(DATABASE_KINDS, { description: '`postgres`, `mariadb` or `mysql`' }),
+  Type.Union(
+    [
+      DatabaseKind,
+      Type.Object(
+        {
+          kind: oneOf(['postgres'], { description: '`postgres`, the only kind that has options' }),
+          upgrade: Type.Optional(
+            oneOf(['request', 'image'], {
+              description:
+                '`request` holds a new major version until it is requested, `image` leaves the upgrade to the image',
+              default: 'request',
+            }),
+          ),
+        },
+        strict,
+      ),
+    ],
+    { description: '`postgres`, `mariadb`, `mysql`, or `{ kind: postgres, upgrade: image }`' },
+  ),
   'a map of services to their kind of database server; backups dump them while they run',
 );
 

@@ -1,5 +1,5 @@
 // Generates an editable policy version 1 from the admins and their keys, with one rule per operation.
-import { REQUEST_KINDS } from '../../spec/kinds/request.ts';
+import { RULED_OPERATIONS } from '../../spec/kinds/policy.ts';
 import { readKeyring } from '../openpgp/openpgp-packet.ts';
 import { Refusal } from '../signature/refusal.ts';
 import { parseKeyLine } from '../ssh/allowed-signers.ts';
@@ -76,7 +76,7 @@ export function generateStarterPolicy(input: {
   const { fleet, admins, threshold } = input;
   const allAdmins = `[${admins.map(({ name }) => formatName(name)).join(', ')}]`;
   const allowSelfApproval = needsSelfApproval(admins.length, threshold);
-  const requests = REQUEST_KINDS.map((kind) => kind.toLowerCase()).map(
+  const requests = RULED_OPERATIONS.filter((operation) => operation !== 'deploy').map(
     (operation) =>
       `  - operation: ${operation}
     stacks: ["*"]

@@ -4,6 +4,7 @@ import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnost
 import {
   getRecoverTarget,
   getRequestTarget,
+  isInPlaceRequest,
   parseInstant,
   REQUEST_KINDS,
   type Request,
@@ -105,7 +106,7 @@ type AddError = (fieldPath: Path, summary: string, detail: string) => void;
 function normalizeStackIds(request: Request): Request {
   const toId = (stack: string): string => formatStackId(getProjectName(stack), getNodeName(stack));
   if (request.kind !== 'Recover') {
-    const target = request.kind === 'Purge' ? undefined : request.target;
+    const target = isInPlaceRequest(request) ? undefined : request.target;
     return { ...request, stack: toId(request.stack), ...(target === undefined ? {} : { target: toId(target) }) };
   }
   const { stacks, rename, ports } = request;
@@ -118,7 +119,7 @@ function normalizeStackIds(request: Request): Request {
 }
 
 function checkNodes(request: Request, addError: AddError): void {
-  if (request.kind === 'Purge' || request.node === undefined) return;
+  if (isInPlaceRequest(request) || request.node === undefined) return;
   const targets: readonly (readonly [Path, string])[] =
     request.kind === 'Recover'
       ? Object.entries(request.rename ?? {}).map(([from, to]) => [['rename', from], to])
@@ -166,6 +167,7 @@ function checkTargets(request: Request, addError: AddError): void {
     }
     case 'Restore':
     case 'Purge':
+    case 'Upgrade':
       return;
   }
 }

@@ -1,6 +1,6 @@
 // Combines the policy rules that apply to a request: its requesters, approvers, threshold and maximum lifetime.
 import type { Policy } from '../../spec/kinds/policy.ts';
-import { getRequestOperation, listAffectedStacks, type Request } from '../../spec/kinds/request.ts';
+import { getRuledOperation, listAffectedStacks, type Request } from '../../spec/kinds/request.ts';
 import { findPolicyRule, getMaxLifetimeMs, type MatchingRule } from '../policy/policy-rule.ts';
 
 export interface RequestRules {
@@ -25,7 +25,7 @@ export function findRequestRules(
 ): RequestRules {
   const stackRules = listAffectedStacks(request).map((stack) => ({
     stack,
-    rule: findPolicyRule(policy, getRequestOperation(request), stack),
+    rule: findPolicyRule(policy, getRuledOperation(request), stack),
   }));
   const byIndex = new Map(stackRules.flatMap(({ rule }) => (rule === null ? [] : [[rule.index, rule] as const])));
   const matching = [...byIndex.values()].sort((a, b) => a.index - b.index);

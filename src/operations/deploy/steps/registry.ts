@@ -4,6 +4,7 @@ import type { Step } from '../../../engine/step.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
 import { watchServices } from '../watch-services.ts';
+import { checkDatabases } from './check-databases.ts';
 import { converge } from './converge.ts';
 import { buildImages, pullImages } from './images.ts';
 import { materialize } from './materialize.ts';
@@ -30,6 +31,7 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     materialize(run),
     watchServices(run, abortWhenSuperseded(run, buildImages(run))),
     watchServices(run, backUpBeforeUpdate(run)),
+    checkDatabases(run),
     watchServices(run, createHooksStep(run, 'before')),
     watchServices(run, converge(run, convergeMs)),
     watchServices(run, settle(run, getTimeout)),

@@ -102,3 +102,6 @@ async function mayDependOnHost(
   if (JSON.stringify(place) === JSON.stringify(stack.place)) return (await readProject()).includes('$');
   return ((await readText(place.file)).split('\n')[place.line - 1] ?? '').slice(place.column - 1).includes('$');
 }
+
+export const containsStandIn = (stack: LoadedStack, text: string): boolean =>
+  standIns.get(stack)?.occursIn(text) === true;

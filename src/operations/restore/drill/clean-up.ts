@@ -133,8 +133,11 @@ async function removeScratchStack(ctx: OperationContext, name: string, signal: A
 }
 
 function deleteRestoreRecords(state: State, { id, names, pinsBefore }: ActiveDrillRecord): void {
-  const { restores } = state.request;
-  for (const restoreId of restores.entries(`${DRILL_RESTORE_PREFIX}${id}-`).keys()) restores.delete(restoreId);
+  const { restores, switchLocks } = state.request;
+  for (const restoreId of restores.entries(`${DRILL_RESTORE_PREFIX}${id}-`).keys()) {
+    switchLocks.delete(restoreId);
+    restores.delete(restoreId);
+  }
   for (const [archive, previousPin] of Object.entries(pinsBefore)) {
     // Keep a pin that another operation has set in the meantime.
     const pin = parseArchivePin(state.archive.pins.get(archive) ?? '');

@@ -92,7 +92,7 @@ export async function allocateStaging(
 }
 
 /** Returns a generation that is newer than the stack's other data, and whose names are all free. */
-async function findUnusedGeneration(
+export async function findUnusedGeneration(
   { deps }: OperationContext,
   target: string,
   keys: readonly string[],

@@ -27,7 +27,7 @@ export interface MoveCheck {
 export async function checkMoves(
   parent: OperationContext,
   plan: RestorePlan,
-  manifest: Manifest,
+  contents: Manifest | { readonly bytes: number },
   targets: readonly SwitchTarget[],
   { signal, checksAccess }: { readonly signal: AbortSignal; readonly checksAccess: boolean },
 ): Promise<MoveCheck> {
@@ -67,7 +67,7 @@ export async function checkMoves(
       ...(await createSpaceNeed(
         ctx,
         disks.live,
-        findRestoredBytes(plan, manifest, target) - freedBytes,
+        ('bytes' in contents ? contents.bytes : findRestoredBytes(plan, contents, target)) - freedBytes,
         `the new contents of ${name}`,
       )),
     );

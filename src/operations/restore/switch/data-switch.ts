@@ -32,7 +32,7 @@ import {
 } from './data-users.ts';
 import { isExcludedPath } from './excluded-paths.ts';
 import { listDeletedFiles, resetPins } from './restored-files.ts';
-import { listSwitchTargets } from './switch-targets.ts';
+import { listSwitchTargets, type SwitchPlan } from './switch-targets.ts';
 
 /** A container that keeps starting again is controlled by something else, such as systemd. */
 const MAX_STOP_ROUNDS = 3;
@@ -56,10 +56,12 @@ export async function switchData(journal: RestoreJournal, signal: AbortSignal): 
   await runMoves(journal, 'moves', signal);
   await assertUnused(journal, signal);
   const { ctx, plan } = journal;
-  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
+  const archive = plan.upgrade ? null : await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
   putFileRecords(
     journal,
-    await listDeletedFiles(ctx.deps, plan, manifest, (path) => isSwitched(journal, targets, path)),
+    archive
+      ? await listDeletedFiles(ctx.deps, plan, archive.manifest, (path) => isSwitched(journal, targets, path))
+      : {},
   );
   resetPins(ctx.deps, plan, targets);
   await removeOwnUsers(journal, signal);
@@ -69,13 +71,9 @@ export async function switchData(journal: RestoreJournal, signal: AbortSignal): 
 
 async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;
-  const { archives, payloads } = requireArchiveTools(ctx.deps);
+  const { archives } = requireArchiveTools(ctx.deps);
   const { manifest } = await readArchive(archives, plan.archive);
   const { targets, generation, lines, unkept } = await listSwitchTargets(ctx, plan, manifest, signal);
-  const exists = async (location: DataLocation): Promise<boolean> =>
-    location.kind === 'volume'
-      ? (await payloads.inspectVolume(location.name, signal)) !== null
-      : (await payloads.findContents(location, signal)) !== 'missing';
   if (plan.volumeNodes)
     await assertStoppableUsers(
       ctx,
@@ -85,6 +83,23 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
     );
   // The data may have grown since the plan. A disk that fills up later does so while the services are down.
   assertSpace((await checkMoves(ctx, plan, manifest, targets, { signal, checksAccess: false })).needs);
+  await planSwitch(journal, { targets, generation, unkept }, signal);
+  for (const line of lines) journal.note(line);
+}
+
+/** Stores the moves. Until the first one begins, it can be repeated with other targets. */
+export async function planSwitch(
+  journal: RestoreJournal,
+  { targets, generation, unkept }: Pick<SwitchPlan, 'targets' | 'generation' | 'unkept'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ctx, plan } = journal;
+  const { payloads } = requireArchiveTools(ctx.deps);
+  const { users = [] } = journal.record.switch ?? {};
+  const exists = async (location: DataLocation): Promise<boolean> =>
+    location.kind === 'volume'
+      ? (await payloads.inspectVolume(location.name, signal)) !== null
+      : (await payloads.findContents(location, signal)) !== 'missing';
   const created: string[] = [];
   for (const { live, retained } of targets) {
     if (await exists(retained))
@@ -103,9 +118,8 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
   );
   const moves = planMoves(targets, isEmpty);
   journal.save({
-    switch: { targets, generation, created, written, users: [], moves, ...(unkept.length > 0 && { unkept }) },
+    switch: { targets, generation, created, written, users, moves, ...(unkept.length > 0 && { unkept }) },
   });
-  for (const line of lines) journal.note(line);
 }
 
 function isSwitched({ ctx, plan }: RestoreJournal, targets: readonly SwitchTarget[], path: string): boolean {
@@ -172,22 +186,23 @@ async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promi
   if (started) throw new Fault('RESTORE_FAILED', `${started} was started while its data was being replaced`);
 }
 
-const listLiveNames = (journal: RestoreJournal): readonly string[] =>
-  getSwitch(journal).targets.map(({ live }) => getLocationName(live));
+/** An upgrade also needs the old files to itself, if the new ones go elsewhere. */
+const listLiveData = (journal: RestoreJournal): readonly DataLocation[] => [
+  ...getSwitch(journal).targets.map(({ live }) => live),
+  ...(journal.plan.upgrade ? [journal.plan.upgrade.source] : []),
+];
+
+const listLiveNames = (journal: RestoreJournal): readonly string[] => listLiveData(journal).map(getLocationName);
 
 const findReach = (journal: RestoreJournal, signal: AbortSignal) =>
-  findDataReach(
-    journal.ctx,
-    getSwitch(journal).targets.map(({ live }) => live),
-    signal,
-  );
+  findDataReach(journal.ctx, listLiveData(journal), signal);
 
 /** The containers of a Swarm stack's own node say nothing about its volumes. */
 const listUsers = async (journal: RestoreJournal, signal: AbortSignal): Promise<readonly ObservedContainer[]> =>
   journal.plan.volumeNodes ? [] : listDataUsers(journal.ctx, await findReach(journal, signal));
 
 /** Locks the other stacks out, then records and stops every user. After a crash it finds those that were started. */
-async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   const locations = listLiveNames(journal);
   if (plan.volumeNodes) {

@@ -46,7 +46,7 @@ export const retainedVolume = (stagedName: string): DataLocation => ({
 /** `name` is a relative path that no other restore of the stack uses, such as a staging path. */
 export function retainedPath(
   { settings }: Dependencies,
-  { target }: RestorePlan,
+  { target }: Pick<RestorePlan, 'target'>,
   name: string,
   kind: 'folder' | 'file' = 'folder',
 ): DataLocation {
@@ -166,7 +166,11 @@ const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume, excluded: rea
 });
 
 /** Defines the volume as Compose would create it. */
-function defineVolume(project: string, { key, name, hash }: DesiredVolume, definition: ComposeResource): NewVolume {
+export function defineVolume(
+  project: string,
+  { key, name, hash }: DesiredVolume,
+  definition: ComposeResource,
+): NewVolume {
   return {
     kind: 'volume',
     name,

@@ -1,0 +1,65 @@
+// What the hold and the request of a major upgrade of PostgreSQL have in common: versions, mounts and the command.
+import { posix } from 'node:path';
+import type { ServiceMount } from '../compose/project.ts';
+import { getRepository } from '../images/pins.ts';
+import { isWithin } from '../paths.ts';
+import type { Upgrade } from '../spec/kinds/request.ts';
+import type { Desired } from '../state/desired.ts';
+import type { ImagePin } from '../state/image-pin.ts';
+
+/** What the signers of an upgrade agree to. */
+export type UpgradeTarget = Pick<Upgrade, 'service' | 'image' | 'mounts'>;
+
+/** Reads the first version in the text. Before 10, a major version had two parts. */
+export function parseMajor(text: string | null | undefined): number | null {
+  const [major] = /\b(?:[1-9]\d|[6-9]\.\d)(?!\d)/.exec(text ?? '') ?? [];
+  return major === undefined ? null : Number(major);
+}
+
+/** For an image that cannot be inspected. It knows tags such as `postgres:16-alpine` and `pgvector:0.8.0-pg16`. */
+export function readTagMajor(reference: string): number | null {
+  const [, tag = ''] = /:([^:/]+)$/.exec(dropDigest(reference)) ?? [];
+  const startsWithVersion = /(?:^|\/)(?:postgres(?:ql)?|postgis)$/.test(getRepository(reference));
+  return parseMajor((/\bpg(\d+)/.exec(tag) ?? (startsWithVersion ? /^(9\.\d|\d+)/.exec(tag) : null))?.[1]);
+}
+
+export const dropDigest = (reference: string): string => reference.replace(/@.*$/, '');
+
+/** An image that came from no registry is named by its ID. */
+export const formatExactImage = ({ reference, id, digest }: ImagePin): string =>
+  `${dropDigest(reference)}@${digest && getRepository(digest) === getRepository(reference) ? digest.replace(/^.*@/, '') : id}`;
+
+/** Returns the innermost mount that contains the directory. */
+export const findMountOf = <Mount extends { readonly target: string }>(
+  mounts: readonly Mount[],
+  directory: string,
+): Mount | undefined =>
+  mounts
+    .filter(({ target }) => isWithin(posix.resolve('/', directory), posix.resolve('/', target)))
+    .toSorted((a, b) => b.target.length - a.target.length)[0];
+
+export const isDataMount = ({ type, source, read_only }: ServiceMount): boolean =>
+  (type === 'volume' || type === 'bind') && source !== '' && !read_only;
+
+/** Spells a mount as the Compose file does, so that the signer's machine and the controller agree. `tree` is the stack's. */
+export function formatMount({ source, target }: ServiceMount, { projectDir, overlay }: Desired, tree: string): string {
+  const isInOverlay = overlay?.paths.some((path) => posix.join(overlay.directory, path) === source);
+  const base =
+    overlay && isInOverlay ? posix.join(overlay.directory, overlay.projectPath) : isWithin(source, tree) && projectDir;
+  if (!base) return `${source}:${target}`;
+  const path = posix.relative(base, source.replace(/\/\.generation-\d+\//, '/'));
+  return `${path.startsWith('../') ? '' : './'}${path}:${target}`;
+}
+
+const quote = (word: string): string => (/^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+
+/** With a target, the command needs no Docker on the signer's machine. */
+export function formatUpgradeCommand(stack: string, major: number, target?: UpgradeTarget): string {
+  const flags = target
+    ? ['--service', target.service, '--image', target.image, ...target.mounts.flatMap((mount) => ['--mount', mount])]
+    : [];
+  return `windlass request upgrade ${[stack, ...flags].map(quote).join(' ')} --reason "PostgreSQL ${major}"`;
+}
+
+export const describeManualUpgrade = (stack: string): string =>
+  `on Swarm, upgrade by hand: scale the database's clients to 0, save the output of pg_dumpall, commit a new volume for it with the clients at 0 replicas, run \`windlass apply ${stack} --without-data\`, replay the dump with psql, and bring the clients back`;

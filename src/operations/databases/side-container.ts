@@ -1,0 +1,78 @@
+// Runs containers of a database's image that have no network, beside the stack's own.
+import { posix } from 'node:path';
+import { type Draft, editModel } from '../../core/compose/edit-model.ts';
+import { type ComposeProject, escapeDollars } from '../../core/compose/project.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { DataLocation } from '../../ports/data-mover.ts';
+import type { JobInput } from '../../ports/job-runner.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getStacksDir } from '../stack-paths.ts';
+
+const TOOL_TIMEOUT_MS = 5 * 60_000;
+const MAX_LINES = 20;
+
+export const SIDE_ROLES = ['old', 'new', 'tool'] as const;
+export type SideRole = (typeof SIDE_ROLES)[number];
+
+export const toSideName = (project: string, service: string, role: SideRole): string =>
+  `${project}-${service}-upgrade-${role}`;
+
+/** The model's service defines the whole container. Returns its name. */
+export async function startSideContainer(
+  { jobs, settings }: Dependencies,
+  role: SideRole,
+  input: Pick<JobInput, 'desired' | 'model'> & { readonly service: string; readonly image: string },
+  signal: AbortSignal,
+): Promise<string> {
+  const name = toSideName(input.desired.project, input.service, role);
+  const inherited = { entrypoint: null, command: null, user: null, workingDir: null, networks: null, volumes: null };
+  await jobs.remove(name, signal);
+  await jobs.start(
+    { ...input, ...inherited, name, owner: name, home: getStacksDir(settings.stateDir), environment: {}, ttlMs: null },
+    signal,
+  );
+  return name;
+}
+
+export interface Tool {
+  readonly service: string;
+  readonly image: string;
+  readonly command: readonly string[];
+  /** The only data that it sees, at /data. */
+  readonly data?: DataLocation;
+}
+
+/** Runs a program of the image as root. */
+export async function runTool(
+  deps: Dependencies,
+  desired: Desired,
+  { service, image, command, data }: Tool,
+  parent: AbortSignal,
+): Promise<{ readonly exitCode: number; readonly output: readonly string[] }> {
+  const signal = AbortSignal.any([parent, AbortSignal.timeout(TOOL_TIMEOUT_MS)]);
+  const definition = { entrypoint: command.map(escapeDollars), user: '0', network_mode: 'none' };
+  const model = editModel({ text: JSON.stringify({ services: { [service]: definition } }) }, (project) => {
+    if (data) mountData(project, service, data, '/data');
+  });
+  const output: string[] = [];
+  try {
+    const name = await startSideContainer(deps, 'tool', { desired, model, service, image }, signal);
+    const exitCode = await deps.jobs.watch(name, ({ text }) => output.length < MAX_LINES && output.push(text), signal);
+    return { exitCode, output };
+  } finally {
+    await deps.jobs.remove(toSideName(desired.project, service, 'tool'), AbortSignal.timeout(TOOL_TIMEOUT_MS));
+  }
+}
+
+/** Puts existing data in the place of whatever the service mounts at `target`. */
+export function mountData(project: Draft<ComposeProject>, name: string, data: DataLocation, target: string): void {
+  const service = project.services[name] ?? {};
+  const key = 'windlass-upgrade';
+  const replaced = service.volumes?.find((mount) => posix.resolve(mount.target) === posix.resolve(target));
+  const mount =
+    data.kind === 'volume'
+      ? { type: 'volume', source: key, target, volume: { nocopy: true } }
+      : { ...replaced, type: 'bind', source: escapeDollars(data.path), target };
+  if (data.kind === 'volume') project.volumes = { ...project.volumes, [key]: { name: data.name, external: true } };
+  service.volumes = [...(service.volumes ?? []).filter((other) => other !== replaced), mount];
+}

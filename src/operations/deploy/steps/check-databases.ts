@@ -1,0 +1,34 @@
+// The deploy step that keeps a database server from the files of another major version. All images exist by now.
+import type { Step } from '../../../engine/step.ts';
+import {
+  createHoldFault,
+  isExemptFromHold,
+  listGuardedServers,
+  listVersionChanges,
+} from '../../databases/version-change.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+
+export function checkDatabases(run: DeployRun): Step<DeployTarget> {
+  return {
+    name: 'check-databases',
+    title: 'check the versions of the databases',
+    touches: 'runtime',
+    async applicable({ cache }, { payload }) {
+      if (run.upgradeDatabases) return true;
+      const evaluated = await getEvaluation(run, { cache, fresh: false }, payload.stack);
+      return listGuardedServers(run.deps, evaluated).length > 0 && !isExemptFromHold(run.deps, evaluated);
+    },
+    check: () => false,
+    async execute({ cache, signal }, { payload }) {
+      const evaluate = () => getEvaluation(run, { cache, fresh: true }, payload.stack);
+      const evaluated = await evaluate();
+      const { deps } = run.ctx.forStack(evaluated.stack);
+      const changes = await listVersionChanges(deps, evaluated, { signal, mayRun: true });
+      if (run.upgradeDatabases) {
+        await run.upgradeDatabases(changes, evaluate, signal);
+        await evaluate();
+      } else if (changes[0]) throw createHoldFault(deps, evaluated, changes[0]);
+    },
+    verify: () => {},
+  };
+}

@@ -1,0 +1,145 @@
+// Runs a signed upgrade: a deploy of git's commit that replaces the database's files at the step that would hold it.
+
+import { isEngineUnavailable } from '../../../core/engine-availability.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
+import { listOwedPhases } from '../../../core/hook/owed-phases.ts';
+import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
+import { deploy } from '../../deploy/deploy.ts';
+import { rewriteAppliedFiles } from '../../deploy/steps/materialize.ts';
+import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
+import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { updateStackStatus } from '../../reconcile/update-status.ts';
+import { getRevisionVerification } from '../../source/verify-revision.ts';
+import { deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
+import { nameDroppedData } from '../dropped-data.ts';
+import { endSwitch } from '../finish-restore.ts';
+import type { RestoreJournal } from '../restore-journal.ts';
+import { dropDeployedUsers } from '../switch/data-switch.ts';
+import { removeIsolatedServers } from './isolated-server.ts';
+import { evaluateForUpgrade, selectChange, withImage } from './plan-upgrade.ts';
+import { replaceFiles, returnToOldFiles, startNewServer, switchFiles, type UpgradeJournal } from './replace-files.ts';
+
+interface UpgradeOptions {
+  readonly signal: AbortSignal;
+  readonly takeSafetyArchive: () => Promise<void>;
+}
+
+export const isUpgrade = (journal: RestoreJournal): journal is UpgradeJournal => journal.plan.upgrade !== undefined;
+
+/** Continues from the recorded phase. The caller holds the stack's lease. */
+export async function runUpgrade(journal: UpgradeJournal, options: UpgradeOptions): Promise<void> {
+  const { ctx, plan, note } = journal;
+  const { signal } = options;
+  try {
+    const { phase } = journal.record;
+    // The database has been down since the crash, and the old files bring it back sooner than a second replay.
+    if (phase === 'staged')
+      throw new Fault('UPGRADE_FAILED', 'the upgrade was interrupted before the rows were verified');
+    if (phase === 'booted') await switchFiles(journal, signal);
+    if (phase !== 'back') {
+      await removeIsolatedServers(ctx.deps, plan, signal);
+      await resumeInterruptedHooks(ctx, [plan.target], { signal, note });
+      await unquiesceStack(ctx, plan.target, signal);
+      await deployCommit(journal, options);
+    }
+  } catch (error) {
+    const fault = asFault(error, 'UPGRADE_FAILED');
+    const isInterrupted = signal.aborted || isEngineUnavailable(fault.code);
+    if (isInterrupted && journal.record.phase === 'switched') throw fault;
+    recordFailure(journal, fault);
+  }
+  const isSwitched = journal.record.phase === 'switched';
+  await (isSwitched ? endSwitch(journal, signal) : rollBackUpgrade(journal));
+  const { fault } = journal.record;
+  const { service, from, to } = plan.upgrade;
+  const outcome = fault
+    ? ({ level: 'error', reason: 'UpgradeFailed', message: fault.message } as const)
+    : ({ level: 'info', reason: 'Upgraded', message: `database ${service} from PostgreSQL ${from} to ${to}` } as const);
+  publishEvent(ctx.deps, { stack: plan.target, revision: plan.commit, ...outcome });
+  journal.save({ phase: isSwitched ? 'done' : 'failed', endedAtMs: ctx.deps.clock.nowMs() });
+  if (fault) throw new Fault('UPGRADE_FAILED', fault.message);
+}
+
+async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive }: UpgradeOptions): Promise<void> {
+  const { ctx, plan } = journal;
+  const {
+    target,
+    commit,
+    upgrade: { service, image },
+  } = plan;
+  if (journal.record.phase === 'begun' && journal.record.safetyArchive === null) await takeSafetyArchive();
+  const planned = await withImage(ctx, await evaluateForUpgrade(ctx, target, commit), service, image);
+  const { failures } = await deploy({
+    ctx,
+    stacks: [planned],
+    layers: [[target]],
+    trigger: formatRequestTrigger(journal.record.id),
+    isNested: true,
+    signal,
+    async upgradeDatabases(changes, evaluate, signal) {
+      try {
+        if (journal.record.phase === 'begun') {
+          selectChange(changes, service);
+          await replaceFiles(journal, await evaluate(), signal);
+        }
+      } catch (error) {
+        // The failed deploy goes back to the deployed revision, which must find its files in place.
+        recordFailure(journal, asFault(error, 'UPGRADE_FAILED'));
+        if (journal.record.phase === 'back') await returnToOldFiles(journal);
+        throw error;
+      }
+      await startNewServer(journal, await evaluate(), signal);
+    },
+  });
+  const fault = failures.get(target);
+  if (journal.record.phase !== 'switched')
+    throw fault ?? new Fault('UPGRADE_FAILED', 'the deploy ended before the upgrade');
+  const evaluated = await ctx.evaluator.reevaluate(
+    planned,
+    await ctx.observer.observe([planned.resolved.desired.project]),
+  );
+  await nameDroppedData(journal, evaluated);
+  if (fault) throw fault;
+  await dropDeployedUsers(journal);
+  const verified = getRevisionVerification(ctx.deps, null, commit);
+  updateStackStatus(ctx.deps, target, {
+    evaluated,
+    newest: commit,
+    verified,
+    outcome: { kind: 'deployed' },
+    failures: 0,
+  });
+  journal.report(target, 'deployed and healthy', { fault: null });
+}
+
+/** Decides which version the database ends in. */
+function recordFailure(journal: UpgradeJournal, { code, message }: Fault): void {
+  const { phase } = journal.record;
+  const { redact } = journal.ctx.deps;
+  const { service, from, to } = journal.plan.upgrade;
+  if (phase === 'back') return;
+  const outcome =
+    phase === 'switched'
+      ? `database ${service} is upgraded and stays on PostgreSQL ${to}, but the deploy failed: ${message}`
+      : `${message}; database ${service} stays on PostgreSQL ${from}`;
+  journal.save({ phase: phase === 'switched' ? phase : 'back', fault: { code, message: redact(outcome) } });
+}
+
+async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
+  const { ctx, plan } = journal;
+  const { store } = ctx.deps;
+  await returnToOldFiles(journal);
+  const [applied, attempt] = [store.applied(plan.target), store.attempt(plan.target)];
+  // An earlier deploy that has changed the stack is finished by the next commit, as always.
+  if (!applied || attempt?.touched || listOwedPhases(attempt).length > 0) return;
+  store.deleteAttempt(plan.target);
+  try {
+    const evaluated = await evaluateWithImages(ctx, plan.target, applied.revision);
+    await rewriteAppliedFiles({ ctx, deps: ctx.deps }, evaluated);
+    if (evaluated.diff.changes.length > 0) await deployForRestore(ctx, evaluated, 'heal', new AbortController().signal);
+  } catch (error) {
+    // The old files are back, so this must not keep the stack from its next heal or commit.
+    journal.report(plan.target, `not healed yet: ${ctx.deps.redact(asFault(error, 'UPGRADE_FAILED').message)}`);
+  }
+}

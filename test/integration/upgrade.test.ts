@@ -1,0 +1,106 @@
+// Takes the shop from PostgreSQL 15 to 18 by a signed request, while a client writes and the controller is killed.
+import { execFile, execFileSync } from 'node:child_process';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
+import { PROGRAM } from '../program.ts';
+import { Shop } from '../shop/shop.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
+import { CONTINUING, RETURNING } from './upgrade/kill-points.ts';
+
+const KILLER = join(import.meta.dirname, 'upgrade/kill-at-point.ts');
+
+it('ends in the old or the new version after each kill, with every acknowledged order', async () => {
+  await ensurePostgresImages();
+  const fleet = new Fleet({ settle: '300ms' });
+  const overlay = join(fleet.dir, 'overlay');
+  const shop = await Shop.create(overlay);
+  onTestFinished(async () => {
+    await shop.remove();
+    await fleet.dispose();
+  }, 180_000);
+  const run = (args: string[], cwd: string, env = {}) =>
+    new Promise<{ ending: unknown; out: string; err: string }>((done) =>
+      execFile(process.execPath, args, { cwd, env: { ...process.env, ...env } }, (error, out, err) =>
+        done({ ending: error?.signal ?? error?.code ?? 0, out, err }),
+      ),
+    );
+  async function sign(...args: string[]): Promise<string> {
+    const { ending, out, err } = await run([PROGRAM, ...args, '--push'], fleet.clone, {
+      WINDLASS_STATE: join(fleet.dir, 'laptop'),
+    });
+    expect(ending, err).toBe(0);
+    return out;
+  }
+  const request = (id: string, ...flags: string[]) =>
+    sign('request', 'upgrade', shop.name, '--id', id, '--yes', ...flags);
+  const flags = ['--source', fleet.bare, '--state', fleet.state, '--overlay', overlay, '--settle', '300ms'];
+  const pass = (point = '') =>
+    run(['--import', KILLER, PROGRAM, 'run', '--once', ...flags], fleet.dir, { KILL_AT: point });
+  async function killAt(point: string): Promise<void> {
+    const { ending, out, err } = await pass(point);
+    expect(ending, `${point}\n${out}${err}`).toBe('SIGKILL');
+  }
+  async function expectWhole(major: number): Promise<void> {
+    await until(() => shop.client.write(), Boolean);
+    expect(docker('exec', shop.databaseContainer, 'psql', '-U', 'shop', '-Atc', 'show server_version')).toMatch(
+      new RegExp(`^${major}\\.`),
+    );
+    expect(await shop.client.listMissing()).toEqual([]);
+    expect(await shop.client.listMissing('uploads')).toEqual([]);
+    expect(docker('inspect', '-f', '{{.HostConfig.RestartPolicy.Name}}', shop.databaseContainer)).toBe(
+      'unless-stopped',
+    );
+    expect(Object.keys(containersOf(shop.name)).join()).not.toContain('-upgrade-');
+  }
+
+  const key = join(fleet.dir, 'anna');
+  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
+  const identity = {
+    'gpg.format': 'ssh',
+    'user.signingkey': key,
+    'user.name': 'Anna',
+    'user.email': 'anna@example.org',
+  };
+  for (const setting of Object.entries(identity)) fleet.git(fleet.clone, 'config', ...setting);
+  const old = shop.render({ postgresImage: `${POSTGRES}:15` });
+  fleet.push(old);
+  const anchor = await sign('trust', 'init', '--admin', `anna=${key}.pub`);
+  writeFileSync(join(fleet.dir, 'windlass.yaml'), `apiVersion: windlass/v1\nkind: Controller\n${anchor}`);
+  expect(await pass()).toMatchObject({ ending: 0 });
+  await expectWhole(15);
+  shop.client.start();
+
+  fleet.push(
+    shop.render({
+      postgresImage: `${POSTGRES}:18`,
+      settings: { databases: { db: 'postgres' } },
+      edit: ({ services }) => (services.db.volumes = ['./data/postgres:/var/lib/postgresql']),
+    }),
+  );
+  for (const [index, point] of sweep(Object.keys(RETURNING), ['replaying']).entries()) {
+    await request(`cut-${index}`, '--safety', 'none');
+    await killAt(point);
+    if (IS_FULL_SWEEP) await killAt('rolling back');
+    const { out, err } = await pass();
+    expect(out + err).toContain(`request cut-${index} failed`);
+    await expectWhole(15);
+  }
+
+  await request('whole');
+  for (const point of sweep(Object.keys(CONTINUING), ['old files moved'])) await killAt(point);
+  const { ending, out, err } = await pass();
+  expect(out + err).toContain('request whole succeeded');
+  expect(ending, out + err).toBe(0);
+  await expectWhole(18);
+  expect(readFileSync(join(shop.databaseFolder, '18/docker/PG_VERSION'), 'utf8')).toBe('18\n');
+  const retained = globSync(join(fleet.state, 'stacks', shop.name, '*/generation-*/db/PG_VERSION'));
+  expect(retained.map((path) => readFileSync(path, 'utf8'))).toEqual(['15\n']);
+
+  // The revert also drops the declaration of the database.
+  fleet.git(fleet.clone, 'pull', '-q', 'origin', 'main');
+  fleet.push({ ...old, [`${shop.name}/stack.yaml`]: null });
+  expect((await fleet.query('plan', '-o', 'json')).out).toContain('UPGRADE_REQUIRED');
+}, 3_000_000);

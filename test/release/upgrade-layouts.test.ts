@@ -1,0 +1,216 @@
+// Major upgrades of a real PostgreSQL in the layouts that people have, and the ways in which they fail.
+import { randomBytes } from 'node:crypto';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
+import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
+import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+
+const [OLD, NEW] = [`${POSTGRES}:15`, `${POSTGRES}:18`];
+const HOME = '/var/lib/postgresql';
+const { signal } = new AbortController();
+
+beforeAll(ensurePostgresImages, 900_000);
+
+function openStack(service = 'db') {
+  const fleet = new Fleet({ settle: '300ms' });
+  onTestFinished(() => fleet.dispose(), 180_000);
+  const name = `wlt-up${randomBytes(3).toString('hex')}`;
+  const container = `${name}-${service}-1`;
+  const query = (sql: string) => docker('exec', container, 'psql', '-U', 'app', '-qAtc', sql);
+  const apply = async (...flags: string[]) => {
+    const { code, out, err } = await fleet.query('apply', name, '--yes', ...flags);
+    return { code, text: out + err };
+  };
+  let requests = 0;
+  async function execute(request: object, note?: (line: string) => void) {
+    const source = { name: 'main', url: fleet.bare, ref: 'main' };
+    const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 300 });
+    try {
+      const ctx = new OperationContext(deps);
+      const planned = await planRequestOperation(ctx, { stack: name, ...request }, signal);
+      return planned.kind === 'wait'
+        ? planned
+        : await executeRequestOperation(ctx, `r${++requests}`, planned.work, { signal, note });
+    } finally {
+      await deps.close();
+    }
+  }
+  return {
+    fleet,
+    name,
+    container,
+    query,
+    apply,
+    execute,
+    declare({ environment = {}, ...db }, settings = {}, files: Record<string, string> = {}) {
+      const healthcheck = { test: 'pg_isready -h localhost', interval: '1h', start_period: '9m', start_interval: '1s' };
+      const services = {
+        db: {
+          environment: { POSTGRES_USER: 'app', POSTGRES_PASSWORD: 'pa$$word', ...environment },
+          healthcheck,
+          ...db,
+        },
+      };
+      const all = {
+        'compose.yaml': JSON.stringify({ services, volumes: { data: {}, other: {} } }),
+        'stack.yaml': JSON.stringify({
+          apiVersion: 'windlass/v1',
+          kind: 'Stack',
+          databases: { db: 'postgres' },
+          ...settings,
+        }),
+        ...files,
+      };
+      fleet.push(Object.fromEntries(Object.entries(all).map(([path, text]) => [`stacks/${name}/${path}`, text])));
+    },
+    async install() {
+      expect(await apply()).toMatchObject({ code: 0 });
+      query('create table orders as select generate_series(1, 500) as id');
+    },
+    /** Returns the request that the hold suggests. */
+    async expectHold() {
+      const { StartedAt } = inspect(container).State;
+      const { text } = await apply();
+      expect(text).toContain('--mount');
+      expect(inspect(container).State).toMatchObject({ StartedAt, Status: 'running' });
+      const [, image, mount] = /--image (\S+)\s+--mount (\S+)/.exec(text) ?? [];
+      return { kind: 'Upgrade', service, image, mounts: [mount], safety: 'none' };
+    },
+    async expectVersion(major: number, rows = 500) {
+      await until(
+        () => docker('exec', container, 'sh', '-c', 'pg_isready -q; echo $?'),
+        (code) => code === '0',
+      );
+      expect(query("select current_setting('server_version_num')::int / 10000, count(*) from orders")).toBe(
+        `${major}|${rows}`,
+      );
+    },
+  };
+}
+
+it('follows a moved tag without root, and keeps the settings and the files beside the data directory', async () => {
+  const stack = openStack();
+  const image = `127.0.0.1:1/${stack.name}:latest`;
+  docker('tag', OLD, image);
+  onTestFinished(() => void docker('rmi', image));
+  const volumes = [`data:${HOME}/data`, 'other:/var/run/postgresql', './init.sql:/docker-entrypoint-initdb.d/init.sql'];
+  stack.declare(
+    { image, user: '999:999', environment: { PGDATA: `${HOME}/data/pgdata` }, volumes },
+    {},
+    { 'init.sql': 'create extension pg_trgm; create table seeds as select 1;' },
+  );
+  await stack.install();
+  stack.query("alter system set work_mem = '9MB'");
+  docker('exec', '-w', `${HOME}/data`, stack.container, 'sh', '-c', 'mkdir base; echo a >base/x; echo b >".n [1]"');
+  docker('tag', NEW, image);
+  const request = await stack.expectHold();
+  expect(await stack.execute({ ...request, mounts: ['other:/var/run/postgresql'] })).toMatchObject({
+    code: 'PLAN_STALE',
+  });
+  expect(await stack.execute({ ...request, image: `${image}@sha256:${'0'.repeat(64)}` })).toMatchObject({
+    code: 'IMAGE_MISSING',
+  });
+
+  let sockets: string | undefined;
+  const result = await stack.execute(request, (line) => {
+    if (line.startsWith('rows'))
+      sockets ??= docker('run', '--rm', '-v', `${stack.name}_other:/s`, OLD, 'ls', '-A', '/s');
+  });
+  expect(result).toMatch(/^upgraded/);
+  expect(sockets).toBe('');
+  await stack.expectVersion(18);
+  expect(stack.query("select current_setting('work_mem'), similarity('a', 'a'), count(*) from seeds")).toBe('9MB|1|1');
+  expect(docker('exec', '-w', `${HOME}/data`, stack.container, 'cat', 'base/x', '.n [1]')).toBe('a\nb');
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  const { out, err } = await stack.fleet.query('rollback', stack.name, '--yes');
+  expect(out + err).toContain('UPGRADE_REQUIRED');
+  await stack.expectVersion(18);
+});
+
+it('returns to the old files after each failure before the switch, and after none that follows it', async () => {
+  const stack = openStack();
+  stack.declare({ image: OLD, volumes: [`./data:${HOME}/data`] });
+  await stack.install();
+  stack.declare({ image: NEW, volumes: [`./data:${HOME}/data`] });
+  expect((await stack.apply()).text).toContain(`folder at ${HOME},`);
+  const next = { image: NEW, volumes: [`./data:${HOME}`] };
+  const job = {
+    'fail.job.yaml':
+      'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: psql -U app -c "insert into orders select 0 except table orders"; exit 1\n',
+  };
+  stack.declare(next, { onFailure: 'rollback', hooks: { pre_update: [{ job: 'fail' }] } }, job);
+  const request = await stack.expectHold();
+
+  const { StartedAt } = inspect(stack.container).State;
+  stack.query('alter system set vacuum_defer_cleanup_age = 1');
+  await expect(stack.execute(request)).rejects.toThrow('vacuum_defer_cleanup_age');
+  expect(inspect(stack.container).State.StartedAt).toBe(StartedAt);
+  stack.query('alter system reset all');
+
+  stack.query('create extension adminpack');
+  await expect(stack.execute(request)).rejects.toMatchObject({ code: 'UPGRADE_FAILED' });
+  await stack.expectVersion(15);
+  expect((await stack.fleet.query('get', stack.name)).out).toContain('adminpack');
+  stack.query('drop extension adminpack');
+
+  const writeBehindItsBack = (line: string) => {
+    if (!line.includes('500 rows')) return;
+    docker('start', stack.container);
+    docker('exec', stack.container, 'sh', '-c', 'until pg_isready; do sleep 0.2; done');
+    stack.query('insert into orders values (501)');
+    docker('stop', stack.container);
+  };
+  await expect(stack.execute(request, writeBehindItsBack)).rejects.toMatchObject({ code: 'UPGRADE_FAILED' });
+  await stack.expectVersion(15, 501);
+
+  await expect(stack.execute(request)).rejects.toMatchObject({ code: 'UPGRADE_FAILED' });
+  await stack.expectVersion(18, 502);
+  expect((await stack.apply()).code).not.toBe(0);
+  await stack.expectVersion(18, 502);
+  stack.declare(next);
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  await stack.expectVersion(18, 502);
+});
+
+it('moves from an anonymous volume to a named one, under a built image without PG_MAJOR', async () => {
+  const stack = openStack();
+  const declare = (base: string, more = '') =>
+    stack.declare(
+      { build: '.', volumes: [`data:${HOME}`] },
+      {},
+      { Dockerfile: `FROM ${base}\nENV PG_MAJOR="" ${more}\n` },
+    );
+  onTestFinished(() => void docker('rmi', '-f', `${stack.name}-db`));
+  declare(OLD);
+  await stack.install();
+  declare(OLD, 'HARMLESS=1');
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  const anonymous = inspect(stack.container).Mounts.find(({ Name }) => Name.length === 64).Name;
+  declare(NEW);
+  expect(await stack.execute(await stack.expectHold())).toMatch(/^upgraded/);
+  await stack.expectVersion(18);
+  expect((await stack.fleet.query('get', stack.name)).out).toContain(anonymous.slice(0, 12));
+  expect(docker('run', '--rm', '-v', `${anonymous}:/old`, OLD, 'cat', '/old/PG_VERSION')).toBe('15');
+  docker('volume', 'rm', anonymous);
+});
+
+it('upgrades the bundled app, and goes back with the archive that the hold of a revert names', async () => {
+  const stack = openStack('postgres');
+  stack.fleet.owns(`${stack.name}-boot1`);
+  const declare = (image: string) =>
+    stack.fleet.push({
+      [`stacks/${stack.name}.yaml`]: `apiVersion: windlass/v1\nkind: Stack\napp: postgres\nvars: { image: "${image}" }\n`,
+    });
+  declare(OLD);
+  await stack.install();
+  declare(NEW);
+  expect(await stack.execute({ ...(await stack.expectHold()), safety: 'archive' })).toMatch(/^upgraded/);
+  await stack.expectVersion(18);
+  expect(await stack.fleet.query('stack', 'test', stack.name)).toMatchObject({ code: 0 });
+  declare(OLD);
+  const [, archive] = /--archive (\w+)/.exec((await stack.apply()).text) ?? [];
+  expect(await stack.execute({ kind: 'Restore', archive })).toMatch(/^restored/);
+  await stack.expectVersion(15);
+});
