@@ -1,5 +1,5 @@
 // Runs hooks on a real three-node Swarm: the sequence of the bundled Keycloak app, also across a `kill -9` of the
-// controller, and jobs and commands that must reach a particular node.
+// controller, jobs and commands that must reach a particular node, and an app that migrates its PostgreSQL database.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { HookRecord } from '../../src/core/status/event.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
@@ -138,5 +138,83 @@ script: echo job >>/mnt/log
     expect((await readHooks(JOBS)).at(-1)).toMatchObject({ phase: 'test', outcome: 'failed' });
     expect(await swarm.hosts.node2.docker('ps', '-q', '--filter', 'label=dev.windlass.job')).toBe('');
     expect(await listJobs()).toBe('');
+  });
+});
+
+describe('an app with PostgreSQL', () => {
+  const SHOP = 'wlt-swarm-shop';
+  const query = (statement: string): Promise<string> =>
+    swarm.execInService(`${SHOP}_db`, 'psql', '-qtAX', '-U', 'shop', '-c', statement);
+  const inspectApp = (format: string): Promise<string> =>
+    swarm.manager.docker('service', 'inspect', '--format', format, `${SHOP}_app`);
+
+  /** Each release gives the database another alias, which its job needs before the database has it. */
+  function declare(release: number, migration: string) {
+    const deploy = { endpoint_mode: 'dnsrr', restart_policy: { delay: '2s' }, update_config: { monitor: '2s' } };
+    const client = (name: string, replicas: number) => ({
+      image: 'windlass-test/postgres:15',
+      init: true,
+      entrypoint: [
+        'sh',
+        '-ec',
+        `psql -c "insert into starts select '${name}', ${release}, max(id) from migrations"; touch /tmp/up; exec sleep 9999`,
+      ],
+      environment: { PGHOST: `db${release}`, PGUSER: 'shop', PGPASSWORD: 'example', PGCONNECT_TIMEOUT: '5' },
+      // While the database is down, Docker would ask the machine's name server for it.
+      dns: ['127.0.0.1'],
+      healthcheck: { test: ['CMD', 'test', '-e', '/tmp/up'], start_period: '5m', start_interval: '1s' },
+      volumes: [{ type: 'tmpfs', target: '/var/lib/postgresql/data' }],
+      depends_on: ['db'],
+      deploy: { ...deploy, replicas },
+    });
+    // The new database is healthy, and so gets its name, only when the test allows it.
+    const test = `pg_isready -h 127.0.0.1 -U shop${release > 1 ? ' && test -e /tmp/open' : ''}`;
+    const db = {
+      image: 'windlass-test/postgres:15',
+      environment: { POSTGRES_USER: 'shop', POSTGRES_PASSWORD: 'example' },
+      healthcheck: { test, start_period: '5m', start_interval: '1s' },
+      volumes: ['data:/var/lib/postgresql/data'],
+      networks: { default: { aliases: [`db${release}`] } },
+      deploy: { ...deploy, placement: { constraints: ['node.hostname == node3'] } },
+    };
+    const services = { db, app: client('app', 3), worker: client('worker', 1) };
+    return {
+      [`stacks/${SHOP}/compose.yaml`]: JSON.stringify({ services, volumes: { data: {} } }),
+      [`stacks/${SHOP}/stack.yaml`]: `${STACK}hooks:
+  pre_install: [{ job: migrate }]
+  pre_update: [{ scale: { worker: 0 } }, { job: migrate }]
+`,
+      [`stacks/${SHOP}/migrate.job.yaml`]: `${JOB}service: app
+script: psql -c '${migration}; insert into migrations values (${release})'
+`,
+    };
+  }
+
+  it('installs, migrates, and takes a commit that changes both, without a command', async () => {
+    const tables = 'create table migrations (id int); create table starts (service text, release int, schema int)';
+    const first = fleet.push(declare(1, tables));
+    fleet.startController();
+    await fleet.waitForReady(first, `${SHOP}@node1`);
+
+    const second = fleet.push(declare(2, 'create index on starts (service)'));
+    await fleet.waitFor(
+      () => inspectApp('{{with .UpdateStatus}}{{.State}}{{end}}'),
+      (state) => state === 'paused',
+    );
+    const { node3 } = swarm.hosts;
+    const findNewDatabase = () =>
+      node3.docker('ps', '-q', '--filter', `name=${SHOP}_db`, '--filter', 'health=starting');
+    await fleet.waitFor(findNewDatabase, (id) => id !== '');
+    await node3.docker('exec', await findNewDatabase(), 'touch', '/tmp/open');
+    await fleet.waitForReady(second, `${SHOP}@node1`);
+    await fleet.stopController();
+
+    expect(await query('select id from migrations order by id')).toBe('1\n2');
+    const starts = await query(
+      'select service, release, count(*) from starts where schema = 2 group by 1, 2 order by 1',
+    );
+    expect(starts.split('\n')).toEqual(['app|2|3', 'worker|2|1']);
+    expect(await inspectApp('{{.UpdateStatus.State}}')).toBe('completed');
+    await windlass('plan', '--detailed-exitcode');
   });
 });
