@@ -131,6 +131,14 @@ describe('a dependency is left alone', () => {
   });
 });
 
+it('refuses `start_dependencies` in a job without a service', async () => {
+  const migrate = { service: undefined, image: 'windlass-test/busybox:1', start_dependencies: false };
+  fleet.sim.source.push(render({ ...release(1), jobs: { migrate } }));
+  expect(await fleet.sim.evaluate()).toMatchObject([
+    { kind: 'invalid', diagnostics: [{ help: 'remove `start_dependencies`' }] },
+  ]);
+});
+
 describe('a dependency that fails', () => {
   it('keeps neither the job nor another dependency from running', async () => {
     const services = { app: app(1, { depends_on: ['cache', 'db'] }), cache: server(1, CRASHES), db: server(1) };

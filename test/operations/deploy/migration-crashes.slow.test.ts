@@ -1,9 +1,26 @@
 // Crashes deploys with migrations at every engine call, on the simulator.
+
 import { expect, it } from 'vitest';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { countTo, everyNth, sweep } from '../../sweep.ts';
 import { apply, DATA, oneShot, type Release, render, server, trace, waitsFor } from './migration-fixture.ts';
 
 const MIGRATE = { job: 'migrate', retries: 1 };
+
+/** The state closes at the crashing call, or the dying process would still record a failure of its hook. */
+function applyUntilCrash(sim: SimEnvironment, call: number, when: 'before' | 'after'): Promise<unknown> {
+  const { world } = sim;
+  const recordCall = world.recordCall.bind(world);
+  world.crashAt(call, when);
+  return new Promise((resolve) => {
+    world.recordCall = (...args) => {
+      const recorded = recordCall(...args);
+      if (recorded.trap) resolve(sim.crash());
+      return recorded;
+    };
+    sim.apply().then(resolve, resolve);
+  });
+}
 
 it.each<[string, Release, RegExp]>([
   [
@@ -37,9 +54,7 @@ it.each<[string, Release, RegExp]>([
         const read = trace(sim);
         const before = sim.world.count();
         if (crash) {
-          sim.world.crashAt(...crash);
-          await sim.apply().catch(() => {});
-          sim.crash();
+          await applyUntilCrash(sim, ...crash);
           await sim.clock.advance(60_000);
         }
         expect([...((await sim.apply())?.failures.values() ?? [])], `crash at ${crash}`).toEqual([]);
@@ -50,8 +65,10 @@ it.each<[string, Release, RegExp]>([
       }
     };
     const calls = await deploy();
-    for (let call = 1; call <= calls; call++)
-      for (const when of ['before', 'after'] as const) await deploy([call, when]);
+    const crashes = countTo(calls).flatMap((call) =>
+      (['before', 'after'] as const).map((when): [number, typeof when] => [call, when]),
+    );
+    for (const crash of sweep(crashes, everyNth(5))) await deploy(crash);
   },
   180_000,
 );

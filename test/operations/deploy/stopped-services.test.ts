@@ -174,10 +174,15 @@ describe('a service that waits for a one-shot', () => {
     fleet.sim.source.push(render(update(DATA, DATA, 'sleep 20')));
     await fleet.until(() => read().includes('+upgrade'));
     await fleet.pass(3_000);
-    fleet.sim.world.failNext('observeProject', undefined, 2);
+    fleet.sim.world.failNext('observe');
     await fleet.until(() => read().includes('+db'));
     expect(fleet.runs()).toContain('deploy failed: ');
     expect(read()).toBe('-db1 +upgrade2 -upgrade2 +db2');
+  });
+
+  it('is not recreated for opting out', async () => {
+    await install();
+    expect(await install({ ...DATA, 'x-windlass': { stopForOneShots: false } })).toBe('');
   });
 
   it('has its stop in the plan', async () => {
