@@ -30,6 +30,10 @@ export interface Extraction {
 }
 
 export interface ArchivedFiles {
+  /** Encodes a dump in the format `raw+zstd`. */
+  compress(plain: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array>;
+  /** Returns a payload's uncompressed bytes. Throws the blob's error, or PAYLOAD_CORRUPT. */
+  decode(blob: AsyncIterable<Uint8Array>, payload: PayloadRecord): AsyncIterable<Uint8Array>;
   /** Reports each entry. Throws the blob's error, or PAYLOAD_CORRUPT after the last entry if it is not `payload`. */
   scan(blob: AsyncIterable<Uint8Array>, payload: PayloadRecord, onEntry: (entry: TarEntry) => void): Promise<void>;
   /** Resolves the links in the part of an absolute path that exists on this host. */

@@ -1,12 +1,14 @@
 // Lists and extracts the entries of a payload in this process. Symlinks are created last, after every folder, so no
 // write ever passes through one.
+
 import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { fromByteString, toByteString } from '../../core/archive/archive-tree.ts';
+import { DUMP_ENTRY, fromByteString, toByteString } from '../../core/archive/archive-tree.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { normalizeArchivePath } from '../../core/archive/safe-path.ts';
 import { type TarEntry, type TarLayout, TarListing, type TarListingOptions } from '../../core/archive/tar-listing.ts';
+import { encodePaxHeader, encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';
 import { ENTRY_CODES, ENTRY_LIMITS, type EntryCode, EntryValidator } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchivedFiles, Extraction } from '../../ports/archived-files.ts';
@@ -14,6 +16,7 @@ import { getErrnoCode } from '../files/errno.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 import { decodeBlob } from './tar-validation.ts';
+import { compressZstd } from './zstd-stream.ts';
 
 const TOO_LONG = 'its path is too long';
 /** Earlier versions archived such entries, which must not keep anyone from the other files. */
@@ -21,6 +24,8 @@ const SKIP_REASONS: Partial<Record<EntryCode, string>> = { ENTRY_NAME_LONG: TOO_
 
 export const archivedFiles: ArchivedFiles = {
   scan: (blob, payload, onEntry) => readPayload(blob, payload, { onEntry }),
+  compress: compressZstd,
+  decode: decodeBlob,
   resolvePath,
   beginExtraction: (directory, names) => new FolderExtraction(directory, names),
 };
@@ -39,6 +44,14 @@ async function readPayload(
   options: TarListingOptions,
 ): Promise<void> {
   const listing = new TarListing(options);
+  if (payload.kind === 'dump') {
+    listing.write(encodePaxHeader(DUMP_ENTRY, { size: Buffer.from(String(payload.plainBytes)) }));
+    listing.write(encodeTarHeader(DUMP_ENTRY, 0, '0', 0o600));
+    for await (const chunk of decodeBlob(blob, payload)) listing.write(chunk);
+    listing.write(Buffer.concat([getTarPadding(payload.plainBytes), TAR_END_MARKER]));
+    listing.end();
+    return;
+  }
   const hash = createHash('sha256');
   for await (const chunk of decodeBlob(blob, payload)) {
     hash.update(chunk);

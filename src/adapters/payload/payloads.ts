@@ -197,7 +197,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     state: { transport: PayloadTransport | null; readonly notCaptured: string[] },
   ): AsyncGenerator<Buffer> {
     const { location, createdAt } = await locateSource(source, signal, onStall);
-    const transport = await selectTransport(location, exclude.length > 0, signal, onStall);
+    const transport = await selectTransport(location, excludesPart(exclude), signal, onStall);
     state.transport = transport;
     const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
     yield* transport.read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall });
@@ -211,7 +211,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   async function findHostFolder(source: PayloadSource, { signal, exclude = [], onStall }: StagePayloadOptions) {
     if (source.kind === 'file') return null;
     const { location } = await locateSource(source, signal, onStall);
-    const { kind } = await selectTransport(location, exclude.length > 0, signal, onStall);
+    const { kind } = await selectTransport(location, excludesPart(exclude), signal, onStall);
     if (kind !== 'host-path') return null;
     return {
       programs,
@@ -277,7 +277,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   ): Promise<string | null> {
     try {
       const { location } = await locateSource(source, signal);
-      const { kind } = await selectTransport(location, exclude.length > 0, signal);
+      const { kind } = await selectTransport(location, excludesPart(exclude), signal);
       // Containers read as root, and so does this process if it reaches a volume's own folder.
       if (kind !== 'host-path' || location.kind === 'volume') return null;
       const owner = mustOwn ? await findOwnerLimit(signal) : null;
@@ -416,3 +416,6 @@ function ignoreUnlessStalled(error: unknown): null {
   if (error instanceof Fault && error.code === 'PAYLOAD_STALLED') throw error;
   return null;
 }
+
+/** Every transport can leave out all contents, as for a volume that a dump rebuilds. */
+const excludesPart = (exclude: readonly string[]): boolean => exclude.length > 0 && !exclude.includes('*');

@@ -12,7 +12,7 @@ export function decodeBlob(
   blob: AsyncIterable<Uint8Array>,
   { format = 'tar+zstd', plainBytes }: WritePayloadOptions['expected'],
 ): AsyncIterable<Buffer> {
-  return format === 'tar' ? limitSize(blob, plainBytes) : decompressZstd(blob, plainBytes);
+  return format === 'tar' || format === 'raw' ? limitSize(blob, plainBytes) : decompressZstd(blob, plainBytes);
 }
 
 async function* limitSize(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {

@@ -1,4 +1,5 @@
 // Lists the files in an archive, and copies some of them to a folder on this host.
+
 import { basename, join, resolve } from 'node:path';
 import {
   type ArchiveRoot,
@@ -17,7 +18,7 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import { listLivePaths } from '../../operations/archive/live-paths.ts';
-import { readArchiveBlob } from '../../operations/archive/read-archive.ts';
+import { readArchiveBlob, requireArchivedFiles } from '../../operations/archive/read-archive.ts';
 import { openContent } from '../../operations/archive/sealed-content.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Extraction, ExtractionSummary } from '../../ports/archived-files.ts';
@@ -52,8 +53,7 @@ export interface ExtractionResult extends ExtractionSummary {
 
 async function openSelection({ deps }: OperationContext, input: ArchivePathInput) {
   const catalog = new ArchiveCatalog(deps, input.store);
-  const files = deps.archives?.files;
-  if (!files) throw new Fault('USAGE', 'this process cannot read the files of an archive');
+  const files = requireArchivedFiles(deps);
   const { read } = await catalog.show(await catalog.find(input.id));
   if (read.kind === 'group') {
     const members = read.manifest.members.map(({ stack, archive }) => `${archive.slice(0, 12)} for ${stack}`);

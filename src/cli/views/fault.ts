@@ -12,7 +12,7 @@ export const formatHealthCheck = (output: string): readonly string[] => [
 ];
 
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
-  const { log, healthCheck, ...data } = fault.data;
+  const { output, log = output, healthCheck, ...data } = fault.data;
   const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
   return [
     `${io.paint('red', `error[${fault.code}]`)}: ${fault.message.trimEnd()}`,

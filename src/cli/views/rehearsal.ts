@@ -30,6 +30,7 @@ export function formatRehearsalDetails(rehearsal: Rehearsal): readonly string[] 
       'migration',
       migrations.map(({ name, durationMs }) => `${formatElapsed(durationMs)}  ${name}`),
     ),
+    ...formatRows('lost tables', rehearsal.lostTables ?? []),
     ...formatRows('not exercised', notExercised),
     ...formatRows(
       'log',

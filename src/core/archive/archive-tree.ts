@@ -9,6 +9,8 @@ import { normalizeArchivePath } from './safe-path.ts';
 import { SEALED_PREFIX } from './sealed-path.ts';
 
 const MAX_ROOTS_SHOWN = 20;
+/** A dump is read as a tar with this one entry. */
+export const DUMP_ENTRY = 'dump.sql';
 
 /** A volume, folder or file of the archive, with its place in the tree. */
 export type ArchiveRoot =
@@ -29,12 +31,16 @@ export const parseTreePath = (text: string): string => {
   return text.startsWith('/') && path !== '' ? `/${path}` : path;
 };
 
-/** A volume goes by its key, and a folder or file by its path in the repository or on the host. */
+/** A volume goes by its key, a dump by `SERVICE.sql`, and a folder or file by its path in the repository or on the host. */
 export function listArchiveRoots({ payloads, files }: Pick<Manifest, 'payloads' | 'files'>): readonly ArchiveRoot[] {
   const toPath = (name: string): string =>
     parseTreePath(name.replace(/^\.generation-\d+\//, '').replace(/^\.windlass-host\//, '/')) || 'project:';
   const paths: ArchiveRoot[] = [
-    ...payloads.flatMap((payload) => (payload.kind === 'volume' ? [] : { path: toPath(payload.name), payload })),
+    ...payloads.flatMap((payload) =>
+      payload.kind === 'volume'
+        ? []
+        : { path: toPath(payload.kind === 'dump' ? `${payload.name}.sql` : payload.name), payload },
+    ),
     ...files.flatMap((sealed) =>
       sealed.path.startsWith(SEALED_PREFIX) ? { path: toPath(sealed.path.slice(SEALED_PREFIX.length)), sealed } : [],
     ),
@@ -67,7 +73,7 @@ export function createEntrySelector(
   root: ArchiveRoot,
   selected: string,
 ): (name: string) => string | null {
-  const file = root.payload?.file;
+  const file = root.payload?.kind === 'dump' ? DUMP_ENTRY : root.payload?.file;
   // Older archives hold a folder inside another one twice.
   const inner = roots.filter(({ path }) => path !== root.path && isWithin(path, root.path));
   return (name) => {

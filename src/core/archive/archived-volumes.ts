@@ -9,10 +9,12 @@ export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boole
 export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
   volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
 
+/** Such a boot starts every service, and stands in for every volume that has no payload. */
+export const hasFullFirstBoot = ({ boot, bootServices }: Manifest): boolean => boot.kind === 'double' && !bootServices;
+
 /** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
 export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
   manifest.volumes.filter(
     (volume) =>
-      volume.payload !== null ||
-      (manifest.boot.kind === 'double' && !volume.external && !isStoredOutsideDocker(volume)),
+      volume.payload !== null || (hasFullFirstBoot(manifest) && !volume.external && !isStoredOutsideDocker(volume)),
   );

@@ -13,7 +13,8 @@ export const toDataKey = ({ kind, name }: { readonly kind: string; readonly name
   `${kind} ${name.replace(/^\.generation-\d+\//, '')}`;
 
 /** A tar always has an entry for its root. */
-const hasData = ({ kind, entries }: PayloadRecord): boolean => kind === 'file' || entries.count > 1;
+const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
+  kind === 'file' || kind === 'dump' || rebuilt !== undefined || entries.count > 1;
 
 /** Returns the reason to keep each such backup, by ID. `backups` are the intact backups of one stack, in any order. */
 export function findLastBeforeLoss(backups: readonly BackupContents[]): ReadonlyMap<string, string> {
@@ -57,6 +58,8 @@ function findShrinkage(backup: BackupContents, next: BackupContents, later: read
     const key = toDataKey(payload);
     const findSame = ({ payloads }: BackupContents) => payloads.find((candidate) => toDataKey(candidate) === key);
     const successor = findSame(next);
+    // A dump has taken the place of the files.
+    if (successor?.rebuilt && !payload.rebuilt) continue;
     // A stack may stop archiving one of its volumes on purpose.
     const hasShrunk = successor ? !holdsShare(successor, payload, 0.1) : !next.payloads.some(hasData);
     if (hasShrunk && !later.some((other) => holdsShare(findSame(other), payload, 0.5))) return `${key} was emptied`;

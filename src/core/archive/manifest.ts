@@ -1,6 +1,7 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 
 import { type Static, type TSchema, Type } from 'typebox';
+import { DATABASE_KINDS } from '../databases/recipe.ts';
 import { Fault, getErrorMessage } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
@@ -16,9 +17,11 @@ export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
- * of payload, 5 adds packed files, and 6 adds `contentBytes` and `killed`.
+ * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps and `bootServices`.
  */
-export const MANIFEST_VERSION = 6;
+export const MANIFEST_VERSION = 7;
+/** An archive without `bootServices` keeps this version, so that older releases can still restore it. */
+export const FILES_MANIFEST_VERSION = 6;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -58,17 +61,18 @@ export type PackedFiles = Static<typeof PackedFiles>;
 
 const Payload = Type.Object(
   {
-    kind: oneOf(['volume', 'bind', 'file', 'host', 'anonymous']),
+    kind: oneOf(['volume', 'bind', 'file', 'host', 'anonymous', 'dump']),
     name: Path,
     file: Type.Optional(Type.String({ pattern: '^(?!\\.\\.?$)[^/\\u0000]{1,255}$' })),
     anonymous: Type.Optional(Type.Object({ service: Service, target: Path }, strict)),
     undeclared: Type.Optional(Type.Literal(true)),
     exclude: Type.Optional(Type.Array(Type.String(), { maxItems: 100_000 })),
+    rebuilt: Type.Optional(Type.Object({ paths: Type.Array(Text, { maxItems: 10_000 }), sizeBytes: Bytes }, strict)),
     live: Type.Optional(
       Type.Object({ services: Type.Array(Service, { maxItems: 10_000 }), changedFiles: Count }, strict),
     ),
     killed: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
-    format: oneOf(['tar+zstd', 'raw+zstd', 'tar']),
+    format: oneOf(['tar+zstd', 'raw+zstd', 'tar', 'raw']),
     plainDigest: Digest,
     plainBytes: Bytes,
     contentBytes: Type.Optional(Bytes),
@@ -81,6 +85,28 @@ const Payload = Type.Object(
   },
   strict,
 );
+
+/** Its dump is the payload of kind `dump` that is named after the service. */
+const DatabaseRecord = Type.Object(
+  {
+    service: Service,
+    kind: oneOf(DATABASE_KINDS),
+    version: Line,
+    /** The path in the container. */
+    dataDirectory: Path,
+    /** The accounts that had the password of the container's environment, and get it again in a replay. */
+    logins: Type.Array(Name, { maxItems: 100 }),
+    /** The settings files of the data directory, as JSON. */
+    settings: Type.Object(
+      { digest: Digest, sizeBytes: Type.Integer({ minimum: 0, maximum: 64 * 1024 * 1024 }) },
+      strict,
+    ),
+    /** Counted in the dump itself. */
+    tables: Type.Array(Type.Object({ name: Text, rows: Count }, strict)),
+  },
+  strict,
+);
+export type DatabaseRecord = Static<typeof DatabaseRecord>;
 
 const Mount = Type.Object(
   {
@@ -197,7 +223,7 @@ const derivableFields = {
     strict,
   ),
   boot: Type.Object({ kind: oneOf(BOOTS), why: Line }, strict),
-  /** Jobs of the packaged app that rebuild data from its dumps, in this order. */
+  /** Jobs that rebuild data from its dumps, in this order. */
   restoreJobs: Type.Array(Name, { maxItems: 100 }),
   quiesced: Type.Array(Type.Object({ service: Service, how: oneOf(QUIESCE) }, strict), { maxItems: 10_000 }),
   /** Describes each part of the stack's state that the archive does not include. */
@@ -209,6 +235,9 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
+  databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
+  /** The first boot starts only these and their dependencies, and rebuilds no volume that lacks a payload. */
+  bootServices: Type.Optional(Type.Array(Service, { minItems: 1, maxItems: 10_000 })),
   /** The project files that `files` does not list. */
   packedFiles: Type.Optional(PackedFiles),
   /** How the backup treated each writable mount. */
@@ -465,6 +494,7 @@ const listPacks = ({ packedFiles, app }: Manifest): readonly BlobRef[] => [
 /** Lists the blobs other than payloads. */
 const listFileBlobs = (manifest: Manifest): readonly BlobRef[] => [
   ...listPacks(manifest),
+  ...(manifest.databases ?? []).map(({ settings }) => settings),
   ...manifest.files.map((file) => file.blob),
   ...(manifest.app?.source ?? []).map((file) => file.blob),
   ...(manifest.vault.sealed === null ? [] : [manifest.vault.sealed]),
@@ -490,11 +520,14 @@ function findArchiveError(manifest: Manifest): string | null {
       return `has a payload that is not a single file: ${JSON.stringify(name)}`;
     if (format === 'tar' && manifest.version < 2)
       return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
-    if (format === 'tar' && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
+    const isPlain = format === 'tar' || format === 'raw';
+    if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
       return `has an uncompressed payload that does not match its blob: ${JSON.stringify(name)}`;
-    if (restic !== undefined && format !== 'tar')
+    if (restic !== undefined && !isPlain)
       return `has a compressed payload in a restic repository: ${JSON.stringify(name)}`;
   }
+  const dumpError = findDumpError(manifest);
+  if (dumpError !== null) return dumpError;
   for (const { key, payload } of manifest.volumes)
     if (payload !== null && !names.has(`volume ${payload}`))
       return `references a missing payload for volume ${JSON.stringify(key)}`;
@@ -510,6 +543,17 @@ function findArchiveError(manifest: Manifest): string | null {
       if (checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
   if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'lists vault keys without their values';
   return null;
+}
+
+/** An empty data directory must never be restored without its replay. */
+function findDumpError({ version, payloads, databases = [], bootServices, boot }: Manifest): string | null {
+  const dumps = payloads.flatMap(({ kind, name }) => (kind === 'dump' ? name : []));
+  const services = databases.map(({ service }) => service);
+  if (JSON.stringify(dumps) !== JSON.stringify(services)) return 'has dumps that do not match its databases';
+  if (dumps.length === 0 && !bootServices && payloads.every(({ rebuilt }) => !rebuilt)) return null;
+  if (version < 7) return 'has dumps, which its version does not support';
+  const isReplayed = boot.kind === 'double' && bootServices && dumps.every((name) => bootServices.includes(name));
+  return isReplayed ? null : 'has dumps that its first boot would not replay';
 }
 
 function hasSafeName({ kind, name, anonymous }: PayloadRecord): boolean {

@@ -1,4 +1,4 @@
-// The manifest record of one backed-up volume, directory or file.
+// The manifest record of one backed-up volume, directory, file or database dump.
 
 /** The restic snapshot that holds one blob. Integrity is checked against the blob's own digest. */
 export interface ResticLocation {
@@ -10,8 +10,8 @@ export interface ResticLocation {
 
 export interface PayloadRecord {
   /** `bind` is a folder and `file` a single file, of the project or the overlay. `host` is either, anywhere else. */
-  readonly kind: 'volume' | 'bind' | 'file' | 'host' | 'anonymous';
-  /** A volume's key, a path in the stack's tree, an absolute host path, or `SERVICE:TARGET` of an anonymous volume. */
+  readonly kind: 'volume' | 'bind' | 'file' | 'host' | 'anonymous' | 'dump';
+  /** A volume's key, a path in the stack's tree or on the host, `SERVICE:TARGET` if anonymous, or a dump's service. */
   readonly name: string;
   /** Set for a single file: the name of the only entry below the tar's root. */
   readonly file?: string;
@@ -21,13 +21,15 @@ export interface PayloadRecord {
   readonly undeclared?: true;
   /** The globs of the paths inside the data that the backup left out. */
   readonly exclude?: readonly string[];
+  /** The folders that are archived empty because a replay fills them, where '' is the root, and their expected size. */
+  readonly rebuilt?: { readonly paths: readonly string[]; readonly sizeBytes: number };
   /** Set if writers kept running during the read: the stack's services, or other containers by their names. */
   readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
   /** The services that can write to the data and were killed or crashed instead of stopping. */
   readonly killed?: readonly string[];
-  /** The blob's format. `tar` is uncompressed. */
-  readonly format: 'tar+zstd' | 'raw+zstd' | 'tar';
-  /** The SHA-256 of the uncompressed tar stream, in hex. */
+  /** The blob's format. `tar` and `raw` are uncompressed. */
+  readonly format: 'tar+zstd' | 'raw+zstd' | 'tar' | 'raw';
+  /** The SHA-256 of the uncompressed tar stream, in hex. A dump is never read back, so it has its blob's digest. */
   readonly plainDigest: string;
   readonly plainBytes: number;
   /** The total size of the files, without the tar's headers and padding. Absent before manifest version 6. */
@@ -45,3 +47,7 @@ export interface PayloadRecord {
   /** What the transport could not read, such as setuid bits or xattrs. Empty if the payload is complete. */
   readonly notCaptured: readonly string[];
 }
+
+/** The space that a volume or folder takes once it is restored and its dumps are replayed. */
+export const getRestoredBytes = ({ plainBytes, rebuilt }: PayloadRecord): number =>
+  plainBytes + (rebuilt?.sizeBytes ?? 0);

@@ -37,8 +37,9 @@ case $answer in
 esac
 is_ready || obstacle 'the server is still being initialized'
 [ -z "$(sql -e 'SHOW REPLICA STATUS' 2>/dev/null)" ] || obstacle 'it is a replica'
+directory=$(sql -e 'SELECT @@datadir')
+printf 'directory %s\\n' "$(cd "$directory" && pwd -P)"
 sql -e "SELECT 'version', SUBSTRING_INDEX(VERSION(), '-', 1);
-SELECT 'directory', @@datadir;
 SELECT 'bytes', COALESCE(SUM(data_length + index_length), 0) FROM $own_tables;
 SELECT 'obstacle InnoDB has files outside the data directory' FROM (
   SELECT @@innodb_data_home_dir AS folder UNION SELECT @@innodb_log_group_home_dir UNION SELECT @@innodb_undo_directory

@@ -40,7 +40,7 @@ is_ready || obstacle 'the server is still being initialized'
   obstacle 'without POSTGRES_PASSWORD, the image cannot initialize a server for the replay'
 directory=$(sql -c 'SHOW data_directory')
 [ ! -L "$directory/pg_wal" ] || obstacle 'its write-ahead log is outside the data directory'
-printf 'directory %s\\n' "$directory"
+printf 'directory %s\\n' "$(cd "$directory" && pwd -P)"
 sql <<'SQL'
 SELECT 'version', split_part(current_setting('server_version'), ' ', 1);
 SELECT 'bytes', sum(pg_database_size(oid)) FROM pg_database;

@@ -70,3 +70,22 @@ export const describeTables = (tables: readonly TableRows[]): string =>
     tables.reduce((sum, { rows }) => sum + rows, 0),
     'row',
   )} in ${plural(tables.length, 'table')}`;
+
+/**
+ * On the same files, only a migration can have changed the tables. On other files, any missing row means that the server
+ * started afresh, even if a migration has created its tables again. `hasSameFiles` is null if that is unknown.
+ */
+export function judgeUpdate(
+  before: readonly TableRows[],
+  after: readonly TableRows[],
+  hasSameFiles: boolean | null,
+): { readonly lost: readonly string[]; readonly isEmpty: boolean } {
+  const counts = indexRows(after);
+  const lost = before.flatMap(({ name, rows }) => {
+    if (!counts.has(name)) return `${name} was dropped with ${plural(rows, 'row')}`;
+    return rows > 0 && counts.get(name) === 0 ? `${name} was emptied of ${plural(rows, 'row')}` : [];
+  });
+  if (hasSameFiles === false)
+    return { lost, isEmpty: before.some(({ name, rows }) => (counts.get(name) ?? -1) < rows) };
+  return { lost, isEmpty: lost.length > 0 && (hasSameFiles ? after.length === 0 : lost.length === before.length) };
+}

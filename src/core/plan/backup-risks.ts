@@ -1,5 +1,7 @@
 // Finds the ways in which a change leaves a stack with less backup coverage.
+
 import { posix } from 'node:path';
+import { listDatabases } from '../databases/declared.ts';
 import { isWithin } from '../paths.ts';
 import { isIncludedInBackup } from '../spec/backup-selection.ts';
 import type { Backup } from '../spec/kinds/backup.ts';
@@ -100,6 +102,9 @@ export function listBackupRisks(before: BackedUpStack, after: BackedUpStack, tre
     ...compareSchedules('backups', old.schedule, next.schedule),
     ...compareRetention(old, next),
     ...compareContents(old, next),
+    ...listDatabases(before.stack)
+      .filter(({ service }) => !listDatabases(after.stack).some((other) => other.service === service))
+      .map(({ service }) => `database ${service} is no longer dumped`),
     ...(countHooks(after) < countHooks(before) ? ['a `pre_backup` action is removed'] : []),
     ...compareSchedules('drills', old.drill?.schedule, next.drill?.schedule),
   ];

@@ -12,11 +12,10 @@ import { listChangedFiles } from './changed-files.ts';
 
 const PRIVATE_KEY = /\.(?:environment\.|headers\.|body$)/;
 
-/** The stack's backup settings over those of its app, with the app's jobs. */
+/** The stack's backup settings over those of its app. */
 export function readBackupSettings({ layout, backup }: LoadedStack): Partial<Backup> {
   const app = layout.kind === 'app' ? (readAppBackup(layout.app)?.value ?? null) : null;
-  const { dump, restore } = app ?? {};
-  return { ...mergeBackupSettings(app, backup), ...(dump && { dump }), ...(restore && { restore }) };
+  return mergeBackupSettings(app, backup);
 }
 
 /** The keys are those of stack.yaml. */
@@ -26,6 +25,7 @@ function readSettings(stack: LoadedStack): object {
   return {
     jobs: Object.fromEntries(jobs),
     backup: readBackupSettings(stack),
+    databases: stack.databases,
     windows: stack.windows.map(
       ({ allow, durationMs, timezone }) => `${allow} for ${formatDuration(durationMs)} (${timezone})`,
     ),
@@ -97,6 +97,9 @@ export function listSettingChanges(before: LoadedStack | undefined, after: Loade
   const phases = Object.keys({ ...before?.hooks, ...after.hooks });
   const hooks = phases.flatMap((phase) => compareActions(phase, before?.hooks[phase] ?? [], after.hooks[phase] ?? []));
   if (!before)
-    return [...hooks, ...compare({}, readSettings(after)).filter(({ path }) => /^(?:jobs|backup)\./.test(path))];
+    return [
+      ...hooks,
+      ...compare({}, readSettings(after)).filter(({ path }) => /^(?:jobs|backup|databases)\./.test(path)),
+    ];
   return [...hooks, ...listChangedScripts(before, after), ...compare(readSettings(before), readSettings(after))];
 }

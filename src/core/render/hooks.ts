@@ -33,16 +33,17 @@ export interface RenderedHooks {
 type YamlMap = Readonly<Record<string, unknown>>;
 type RenderValue = (text: string, name: string) => string;
 
-/** Lists the actions of a phase in order: the app's, the stack's, then those implied by backup.yaml. */
+/** Lists the actions of a phase in order: the app's, the stack's, then the `dump` jobs. */
 export function listDeclaredActions(
   stack: LoadedStack,
   phase: HookPhase,
 ): { readonly listed: readonly Action[]; readonly diagnostics: readonly Diagnostic[] } {
-  // The `dump` jobs of backup.yaml run after the declared pre_backup actions.
-  const backup = phase === 'pre_backup' && stack.layout.kind === 'app' ? readAppBackup(stack.layout.app) : null;
+  const declared = (stack.hooks[phase] ?? []) as readonly Action[];
+  if (phase !== 'pre_backup') return { listed: declared, diagnostics: [] };
+  const backup = stack.layout.kind === 'app' ? readAppBackup(stack.layout.app) : null;
   if (backup?.value === null) return { listed: [], diagnostics: backup.diagnostics };
-  const dumps = (backup?.value.dump ?? []).map((job) => ({ job }));
-  return { listed: [...((stack.hooks[phase] ?? []) as readonly Action[]), ...dumps], diagnostics: [] };
+  const dumps = (stack.backup?.dump ?? backup?.value.dump ?? []).map((job) => ({ job }));
+  return { listed: [...declared, ...dumps], diagnostics: [] };
 }
 
 /** Renders all phases and returns their diagnostics. An error that several phases share is reported once. */

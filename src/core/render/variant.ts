@@ -1,6 +1,7 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
 import { type ComposeResource, parseEscapedProject } from '../compose/project.ts';
+import type { OnlyServices } from './only-services.ts';
 import type { PrivateData } from './private-data.ts';
 import {
   getRawEntries,
@@ -44,6 +45,8 @@ export interface Variant {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   /** Drops published ports, container names and fixed addresses, so that the project can run next to the original. */
   readonly isolated?: boolean;
+  /** Leaves out all other services. */
+  readonly only?: OnlyServices;
   /**
    * Sandboxes the project with private internal networks, private volumes and no host folders. It keeps the networks of
    * the listed projects, which are its sandboxed providers.

@@ -14,6 +14,8 @@ interface BootFacts {
   readonly backup: Backup | null;
   /** Whether the stack has a `pre_restore` hook, which may rebuild data. */
   readonly hasRestoreHook: boolean;
+  /** Whether the archive has a dump of `databases`, or `restore` jobs of the stack itself. */
+  readonly hasReplay?: boolean;
 }
 
 /** The first match wins. A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
@@ -22,6 +24,11 @@ const BOOT_RULES: readonly {
   readonly kind: BootKind;
   readonly why: string;
 }[] = [
+  {
+    when: ({ hasReplay }) => hasReplay === true,
+    kind: 'double',
+    why: 'its dumps are replayed before the application starts',
+  },
   {
     when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === true,
     kind: 'single',

@@ -27,6 +27,8 @@ export interface Rehearsal {
   readonly downtimeMs?: number;
   /** What the real update does or has, and the copy did not. */
   readonly notExercised: readonly string[];
+  /** The tables of declared databases that the update dropped or emptied. Absent if there are none. */
+  readonly lostTables?: readonly string[];
   readonly atMs: number;
   readonly durationMs: number;
 }

@@ -164,6 +164,7 @@ export class ArchiveSource implements Required<Source> {
     return {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
+      ...(synthetic.only ? { only: synthetic.only } : {}),
       ...(enclosed ? { enclosed } : {}),
       ...(synthetic.rehearsal ? { rehearsal: synthetic.rehearsal } : {}),
       ...(synthetic.constraints ? { constraints: synthetic.constraints } : {}),

@@ -1,4 +1,7 @@
 // Resolves the backup settings of a stack from its Stack document and its app.
+
+import { listDatabases } from '../../core/databases/declared.ts';
+import type { Database } from '../../core/databases/recipe.ts';
 import { Fault } from '../../core/fault.ts';
 import { type BackupConfig, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -15,22 +18,34 @@ export async function resolveBackupSettings(
   ctx: OperationContext,
   deployed: LoadedStack,
   isCold = false,
-): Promise<BackupConfig> {
-  const mergeSettings = (stack: LoadedStack): BackupConfig => {
+): Promise<BackupConfig & { readonly databases: readonly Database[] }> {
+  const mergeSettings = (stack: LoadedStack) => {
     const {
       quiesce: _quiesce,
       volumes: _volumes,
       exclude: _exclude,
+      dump: _dump,
+      restore: _restore,
       ...rest
     } = mergeBackupSettings(loadBackupSpec(stack), stack.backup);
-    // The app's data selection must match the jobs of the deployed version. The stack's own excludes also apply to a
-    // cold backup, because they may cover files that cannot be archived.
+    // The data selection must match the jobs of the deployed version, which are the ones that run and are archived.
+    const listJobs = ({ backup }: LoadedStack): string => JSON.stringify([backup?.dump, backup?.restore]);
+    const own = listJobs(stack) === listJobs(deployed) ? stack : deployed;
+    const databases = listDatabases({ layout: deployed.layout, databases: own.databases });
+    // The stack's own excludes also apply to a cold backup, because they may cover files that cannot be archived.
     const {
       quiesce = {},
       volumes = {},
       exclude = {},
-    } = mergeBackupSettings(isCold ? null : loadBackupSpec(deployed), stack.backup);
-    return isCold ? { ...rest, exclude } : { ...rest, quiesce, volumes, exclude };
+      dump,
+      restore,
+    } = mergeBackupSettings(isCold ? null : loadBackupSpec(deployed), own.backup);
+    return {
+      ...rest,
+      exclude,
+      databases,
+      ...(!isCold && { quiesce, volumes, ...(dump && { dump }), ...(restore && { restore }) }),
+    };
   };
   try {
     const declared = (await readCurrentFleet(ctx))?.fleet.stacks.get(deployed.name);

@@ -23,7 +23,7 @@ export async function assertRestorableEntries(
   for (const payload of payloads) {
     const { kind, name, format, blob } = payload;
     const limit = kind === 'volume' || kind === 'anonymous' ? null : owner;
-    if (format === 'raw+zstd' || (version >= FIRST_CHECKED_VERSION && limit === null)) continue;
+    if (format.startsWith('raw') || (version >= FIRST_CHECKED_VERSION && limit === null)) continue;
     const validator = new EntryValidator(ENTRY_LIMITS);
     const data = { payload: name, cure: 'get its files with `windlass backups extract`' };
     await files?.scan(store.readBlob(blob.digest, signal), payload, (entry) => {

@@ -6,6 +6,7 @@ import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
+import type { ArchivedFiles } from '../../ports/archived-files.ts';
 import type { Payloads } from '../../ports/payloads.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -65,4 +66,9 @@ export async function readRequestedGroup(
     edges.push(...group.edges.filter(({ consumer }) => added.some(({ stack }) => stack === consumer)));
   }
   return { members, edges };
+}
+
+export function requireArchivedFiles({ archives }: Pick<Dependencies, 'archives'>): ArchivedFiles {
+  if (!archives?.files) throw new Fault('USAGE', 'this process cannot read the files of an archive');
+  return archives.files;
 }

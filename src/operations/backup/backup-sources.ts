@@ -1,4 +1,8 @@
 // Selects where a backup stores each source, and the services that it must quiesce.
+
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import { isForRestic } from '../../core/spec/backup-selection.ts';
 import type { BackupConfig, Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -8,6 +12,9 @@ import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { isOneShot } from '../lifecycle/restart-watch.ts';
 import type { BackupSource } from './capture/data-location.ts';
+import { listWriters } from './capture/live-mounts.ts';
+import type { CapturePlan } from './capture/plan-capture.ts';
+import type { Dumps } from './dump-databases.ts';
 
 /** Selects the sources that are backed up to the restic repository. */
 export const selectResticSources = (
@@ -25,15 +32,52 @@ export function chooseQuiesceModes(
   { quiesce }: BackupConfig,
   captured: readonly BackupSource[],
   applied: Applied | null,
+  { dumped, skipped }: Dumps,
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((source) => source.services));
   // A failed deploy may have left writers that the deployed revision does not declare.
   const names = new Set([...sortByStartOrder(resolved.desired.services).map(({ name }) => name), ...users]);
   const getDefault = (name: string): Quiesce =>
     !users.has(name) ? 'none' : isOneShot(applied, name) ? 'pause' : 'stop';
-  return new Map([...names].map((name) => [name, quiesce?.[name] ?? getDefault(name)]));
+  const choose = (name: string): Quiesce => {
+    if (dumped.some(({ database }) => database.service === name)) return quiesce?.[name] ?? 'none';
+    // The files of a running server are worthless, whatever was set for the case of a dump.
+    if (skipped.some(({ service }) => service === name) && quiesce?.[name] === 'none') return getDefault(name);
+    return quiesce?.[name] ?? getDefault(name);
+  };
+  return new Map([...names].map((name) => [name, choose(name)]));
 }
 
 /** A move stops every service, including those that mount no data. */
 export const planFullStop = ({ services }: Desired): ReadonlyMap<string, Quiesce> =>
   new Map(sortByStartOrder(services).map(({ name }) => [name, 'stop']));
+
+/** A dumped server's own files are not read, so it counts as a writer of the rest only if a file was seen to change. */
+export function unmarkDumpedServers(
+  records: readonly PayloadRecord[],
+  { jobs }: CapturePlan,
+  { dumped }: Dumps,
+): readonly PayloadRecord[] {
+  const servers = [
+    ...dumped.map(({ database }) => database.service),
+    ...(jobs?.rebuilt ?? []).flatMap(({ mounts }) => listWriters(mounts)),
+  ];
+  return records.map(({ live, ...record }) => {
+    const services = live?.services.filter((service) => live.changedFiles > 0 || !servers.includes(service)) ?? [];
+    return live && services.length > 0 && !record.rebuilt?.paths.includes('')
+      ? { ...record, live: { ...live, services } }
+      : record;
+  });
+}
+
+/** Windlass cannot read the dump of a job, but it can tell that there is none. `records` are in the order of the capture. */
+export function assertDumpWritten(records: readonly PayloadRecord[], { jobs, locations }: CapturePlan): void {
+  const isWritten = locations
+    .filter(({ capture }) => capture)
+    .some(
+      ({ source }, index) =>
+        records[index]?.contentBytes !== 0 && jobs?.destinations.some((data) => isWithin(data.source, source)),
+    );
+  if (!isWritten)
+    throw new Fault('DUMP_FAILED', 'the `dump` jobs wrote nothing to a volume or folder that is backed up');
+}

@@ -6,6 +6,7 @@ import { describeKilledWriters, describeLiveData, markPartial } from '../../core
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
+import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
@@ -16,7 +17,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
-import { resolveBackupSettings } from '../archive/backup-settings.ts';
+import { getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import { getMainStore, probeStore } from '../archive/store-presence.ts';
@@ -32,13 +33,21 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
-import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
+import {
+  assertDumpWritten,
+  chooseQuiesceModes,
+  planFullStop,
+  selectResticSources,
+  unmarkDumpedServers,
+} from './backup-sources.ts';
 import { findBackupSubject } from './backup-subject.ts';
 import { createBlobWriter } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
+import { listUnreadPaths } from './capture/rebuilt-folders.ts';
 import { confirmResticPayloads } from './confirm-restic.ts';
+import { dumpDatabases } from './dump-databases.ts';
 import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
@@ -134,7 +143,13 @@ async function runBackup(
   const work = (isCold = options.move !== undefined) =>
     writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
   const result = options.isNested
-    ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook)))
+    ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook))).catch(
+        (error: unknown) => {
+          if (!(error instanceof Fault && error.code === 'DUMP_FAILED')) throw error;
+          options.note?.(describeColdBackup(error));
+          return work(true);
+        },
+      )
     : await withHooks(
         ctx,
         { ...subject, runningRevision: 'this' },
@@ -177,7 +192,7 @@ async function refreshDumps(
   options: BackupOptions,
   onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
-  const { dump = [], restore = [] } = loadBackupSpec(subject.stack) ?? {};
+  const { dump = [], restore = [] } = getBackupSettings(subject.stack);
   if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
   const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
@@ -191,17 +206,29 @@ async function refreshDumps(
     return true;
   } catch (error) {
     if (options.signal.aborted || !(error instanceof Fault)) throw error;
-    options.note?.(`the dump failed (${error.message}); stopping the services and archiving all volumes instead`);
+    options.note?.(describeColdBackup(error));
     return false;
   }
 }
 
-/** A cold backup (`isCold`) archives all volumes and ignores the selection in the app's backup.yaml. */
+const describeColdBackup = ({ message }: Fault): string =>
+  `the dump failed (${message}); stopping the services and archiving all volumes instead`;
+
+/** A cold backup (`isCold`) archives all volumes, and relies on no dump that a job or hook has written. */
 async function writeArchive(
   nodeCtx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
-  { signal, note = () => {}, move, skipped, purpose = 'backup', onTransfer, isFull = false }: BackupOptions,
+  {
+    signal,
+    note = () => {},
+    move,
+    skipped,
+    purpose = 'backup',
+    onTransfer,
+    isFull = false,
+    isNested = false,
+  }: BackupOptions,
   onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
   const { stack, resolved } = subject;
@@ -216,21 +243,21 @@ async function writeArchive(
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(deps, stack.name, settings);
   const hostFiles = await sealHostFiles(deps, subject, signal);
-  const capture = await planCapture(ctx, subject, settings, purpose, signal, skipped);
+  const planned = await planCapture(ctx, subject, settings, purpose, signal, skipped);
+  const hasOwnJobs = !isCold && hasDumpJobs(stack.backup);
+  if (planned.jobs?.problem) {
+    const message = `${planned.jobs.problem.summary}: ${planned.jobs.problem.help}`;
+    if (hasOwnJobs) throw new Fault('DUMP_FAILED', message);
+    note(`warning: ${message}`);
+  }
   // A new archive must not rest on anything that only a replica has, nor wait for one.
   const mainStore = getMainStore(archives);
-  const { notCaptured } = capture;
-  const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
-  const locations = captured.map(({ source }) => source);
+  const locations = planned.captured.map(({ source }) => source);
   await swarm?.checkSources(locations, purpose === 'safety', note);
-  for (const omission of notCaptured) note(`not backed up: ${omission}`);
-  const inRestic = selectResticSources(settings, captured);
+  for (const omission of planned.notCaptured) note(`not backed up: ${omission}`);
+  const inRestic = selectResticSources(settings, planned.captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
   const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
-  const quiesceModes =
-    move === undefined
-      ? chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name))
-      : planFullStop(desired);
   // A restore or a move is about to replace the data, so its archive relies on nothing but a read. A remote store must
   // opt in, because verifying a blob downloads it, which providers charge for.
   const reusable =
@@ -240,29 +267,56 @@ async function writeArchive(
   const writtenDigests: string[] = [];
   const writer = createBlobWriter(mainStore, signal, (digest) => writtenDigests.push(digest));
   let storingProject: Promise<StoredProject> | undefined;
-  const startStoringProject = (): Promise<StoredProject> =>
-    (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));
   try {
-    const sources = captured.map(({ source, location, identity, exclude, services }): SourceToRead => {
+    // A move stops the servers, so their files are exact.
+    const databases = settings.databases.filter(
+      ({ service }) => move === undefined && desired.services.some(({ name }) => name === service),
+    );
+    const dumps = await dumpDatabases(ctx, databases, {
+      subject,
+      settings,
+      locations: planned.locations,
+      writer,
+      repository,
+      toleratesFailure: isNested,
+      signal,
+      note,
+      onTransfer,
+    });
+    const undumped = dumps.skipped.map(({ message }) => message);
+    for (const line of undumped) note(`warning: ${line}`);
+    const capture = planned.withRebuilt(dumps.dumped.map(({ folder }) => folder));
+    const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
+    const quiesceModes =
+      move === undefined
+        ? chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name), dumps)
+        : planFullStop(desired);
+    const startStoringProject = (): Promise<StoredProject> =>
+      (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));
+    const sources = captured.map((entry): SourceToRead => {
+      const { source, location, identity, services } = entry;
       const restic = inRestic.has(source) ? repository : null;
       const store: SourceToRead['store'] = async ({ stream, done }) => {
         if (restic) {
           const stored = await restic.put(stream, { stack: stack.name, signal });
           return { ...identity, format: 'tar', ...stored, ...(await done) };
         }
-        const blob = await mainStore.putBlob(stream, signal);
-        writtenDigests.push(blob.digest);
+        const blob = await writer.put(stream);
         return { ...identity, format: 'tar+zstd', blob, ...(await done) };
       };
       const label = `${identity.kind} ${location.name}`;
-      return { source, label, identity, exclude, services, plain: restic !== null, store };
+      return { source, label, identity, exclude: listUnreadPaths(entry), services, plain: restic !== null, store };
     });
-    const describeArchive = async (records: readonly PayloadRecord[]) => {
+    const describeArchive = async (read: readonly PayloadRecord[]) => {
+      if (hasOwnJobs) assertDumpWritten(read, capture);
+      const records = [...unmarkDumpedServers(read, capture, dumps), ...dumps.dumped.map(({ payload }) => payload)];
       await confirmResticPayloads(deps, stack.name, records, signal);
       const manifest = await buildManifest(ctx, subject, appBackup, {
         purpose,
         records,
         capture,
+        databases: dumps.dumped.map(({ database }) => database),
+        restoreJobs: settings.restore ?? [],
         quiesceModes,
         sealed,
         engine: swarm?.engine,
@@ -291,8 +345,9 @@ async function writeArchive(
       onTransfer,
       onDowntimeEnd: () => void startStoringProject().catch(() => {}),
     };
-    const { result, records, restartFault } = await readSources(ctx, input, describeArchive);
+    const { result, restartFault } = await readSources(ctx, input, describeArchive);
     const { manifest, bytes } = result;
+    const records = manifest.payloads;
     // A cancellation ends the wait for the services, so their health is unknown.
     if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
     await swarm?.assertUnmoved(locations);
@@ -313,9 +368,11 @@ async function writeArchive(
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
     publishEvent(deps, {
       stack: stack.name,
-      level: partial || hasOtherWriters ? 'warning' : 'info',
+      level: partial || hasOtherWriters || undumped.length > 0 ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed].join('; '),
+      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...undumped].join(
+        '; ',
+      ),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };

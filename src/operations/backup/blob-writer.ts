@@ -1,4 +1,4 @@
-// Writes the blobs that a backup holds in memory, and finds those of the stack's last backup.
+// Writes the blobs of a backup, and finds those of the stack's last backup.
 import type { BlobRef, Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
@@ -6,7 +6,7 @@ import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export interface BlobWriter {
-  readonly put: (bytes: Uint8Array) => Promise<BlobRef>;
+  readonly put: (bytes: Uint8Array | AsyncIterable<Uint8Array>) => Promise<BlobRef>;
   /** Protects a stored blob as `put` does. Returns false if it is missing or damaged. */
   readonly reuse: (blob: BlobRef) => Promise<boolean>;
 }
@@ -19,7 +19,7 @@ export function createBlobWriter(
 ): BlobWriter {
   return {
     async put(bytes) {
-      const blob = await store.putBlob(toStream(bytes), signal);
+      const blob = await store.putBlob(bytes instanceof Uint8Array ? toStream(bytes) : bytes, signal);
       onRetained(blob.digest);
       return blob;
     },

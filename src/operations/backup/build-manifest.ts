@@ -3,7 +3,12 @@
 import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { MANIFEST_VERSION, type ManifestVar } from '../../core/archive/manifest.ts';
+import {
+  type DatabaseRecord,
+  FILES_MANIFEST_VERSION,
+  MANIFEST_VERSION,
+  type ManifestVar,
+} from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -36,6 +41,8 @@ export async function buildManifest(
     readonly purpose: 'backup' | 'safety';
     readonly records: readonly PayloadRecord[];
     readonly capture: CapturePlan;
+    readonly databases: readonly DatabaseRecord[];
+    readonly restoreJobs: readonly string[];
     readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
     /** The engine whose version is recorded, if not that of the stack's node. */
@@ -48,7 +55,7 @@ export async function buildManifest(
   const { clock, settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { writer, project, records, capture } = contents;
+  const { writer, project, records, capture, databases } = contents;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
@@ -61,10 +68,18 @@ export async function buildManifest(
   });
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
-  const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
+  // An app's own jobs keep their full first boot.
+  const ofJobs = appBackup?.restore ? [] : (capture.jobs?.bootServices ?? []);
+  const bootServices = [...new Set([...databases.map(({ service }) => service), ...ofJobs])];
+  const hasReplay = bootServices.length > 0;
+  const boot = chooseBootMode({
+    backup: appBackup,
+    hasReplay,
+    hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0,
+  });
   return {
     format: 'windlass-archive',
-    version: MANIFEST_VERSION,
+    version: hasReplay ? MANIFEST_VERSION : FILES_MANIFEST_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
@@ -91,11 +106,13 @@ export async function buildManifest(
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),
-    ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double')),
+    ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay)),
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
     vault: await sealVaultValues(deps, subject, writer.put),
     boot,
-    restoreJobs: [...(appBackup?.restore ?? [])],
+    restoreJobs: [...contents.restoreJobs],
+    ...(hasReplay && { bootServices }),
+    ...(databases.length > 0 && { databases: [...databases] }),
     quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
     notCaptured: [...capture.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },

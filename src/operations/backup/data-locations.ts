@@ -13,7 +13,7 @@ import {
 } from '../../core/spec/backup-selection.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import { matchGlob } from '../../core/spec/glob.ts';
-import { checkBackupReferences, hasFixedVolumes, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { checkBackupReferences, hasDumpJobs, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
@@ -26,6 +26,7 @@ import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
 import { getProjectDir, getTreeDir } from '../stack-paths.ts';
 import { cleanPath } from './capture/live-mounts.ts';
+import { validateDumps } from './validate-dumps.ts';
 
 export interface MountedFolder {
   readonly location: Extract<BackupDataSource, { readonly kind: 'bind' }>;
@@ -85,7 +86,7 @@ export async function validateBackupGlobs(
 ): Promise<readonly Diagnostic[]> {
   const appBackup = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
   const stackBackup = stack.backup;
-  if (!appBackup && !stackBackup) return [];
+  if (!appBackup && !stackBackup && !stack.databases) return [];
   const { desired } = resolved;
   const model = await resolved.project();
   const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, model, desired.overlay);
@@ -118,7 +119,7 @@ export async function validateBackupGlobs(
     place,
     stack: stack.name,
   });
-  const entry = stackBackup && snapshot.listing.entries.find(({ path }) => path === stack.place.file);
+  const entry = snapshot.listing.entries.find(({ path }) => path === stack.place.file);
   const text = entry ? Buffer.from(await source.blob(entry.oid, MAX_SPEC_BYTES)).toString('utf8') : '';
   const { parsed } = parseDocument(stack.place.file, text);
   const locate = (path: UnmatchedGlob['path'], part?: 'key' | 'value'): Place =>
@@ -144,10 +145,22 @@ export async function validateBackupGlobs(
   };
   return [
     ...(desired.swarm && merged.hostPaths?.length ? [hostPathsError] : []),
-    ...(stackBackup?.volumes && hasFixedVolumes(appBackup?.value ?? null) ? [fixedVolumesError] : []),
+    ...(stackBackup?.volumes && hasDumpJobs(appBackup?.value ?? null) ? [fixedVolumesError] : []),
     ...unmatchedGlobs.map((unmatched) =>
       toDiagnostic(unmatched, locate(unmatched.path, unmatched.path[0] === 'exclude' ? 'key' : 'value')),
     ),
+    ...validateDumps({
+      stack,
+      settings: merged,
+      model,
+      locateBind(mount) {
+        const alone = { services: { [mount.service]: { volumes: [mount] } } };
+        const found = listDataMounts(settings.stateDir, stack, alone, desired.overlay);
+        return found.folders[0]?.location ?? found.hostPaths.map((name) => ({ kind: 'host' as const, name }))[0];
+      },
+      findPlace: (path) =>
+        (path[0] === 'databases' && stack.databases && parsed?.place(path, 'key')) || locate(path, 'key'),
+    }),
     ...checkBackupReferences(stackBackup ?? {}, { jobs: null, services }, locate).map((diagnostic) => ({
       ...diagnostic,
       stack: stack.name,

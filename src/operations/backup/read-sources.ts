@@ -302,14 +302,15 @@ class SourceReader {
       signal,
       exclude,
       plain,
-      allowChanging: services.length > 0,
+      // A running server changes the folder whose contents are left out.
+      allowChanging: services.length > 0 || entry.identity.rebuilt !== undefined,
       onChanged: (path) => void changed.add(path),
       onProgress: (doneBytes) => this.#report(activity, doneBytes, totalBytes),
       onStall: (detail) => this.#warnOfStall(detail, '; quiesced services stay down until the read ends'),
     };
     note?.(activity);
     const record = await entry.store(staged ? staged.read(options) : payloads.read(source, options));
-    if (changed.size > 0)
+    if (changed.size > 0 && services.length > 0)
       note?.(
         `warning: ${plural(changed.size, 'file')} of ${label} changed during the read, because ${services.join(', ')} kept running`,
       );

@@ -1,5 +1,6 @@
 // Runs a recipe in the container of a database server. Messages of faults are published, so the names of tables and the
 // output of tools go only into `data.output`.
+
 import { PassThrough } from 'node:stream';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { type Database, DUMP_END, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
@@ -12,12 +13,13 @@ import {
   sumRows,
   type TableRows,
 } from '../../core/databases/tables.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-export const START_TIMEOUT_MS = 30 * 60_000;
+const START_TIMEOUT_MS = 30 * 60_000;
 const QUERY_TIMEOUT_MS = 10 * 60_000;
 const TRANSFER_TIMEOUT_MS = 24 * 60 * 60_000;
 const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
@@ -90,9 +92,9 @@ export class DatabaseServer {
   }
 
   /** Waits for the end of the image's initialization. Throws if the container stops. */
-  async waitUntilReady(): Promise<void> {
+  async waitUntilReady(timeoutMs = START_TIMEOUT_MS): Promise<void> {
     const { clock } = this.deps;
-    const untilMs = clock.nowMs() + START_TIMEOUT_MS;
+    const untilMs = clock.nowMs() + timeoutMs;
     for (let delayMs = 100; ; delayMs = Math.min(delayMs * 1.5, 1_000)) {
       try {
         await this.#query({ script: this.#recipe.scripts.ready, code: 'REPLAY_FAILED', action: 'connect to' });
@@ -252,7 +254,7 @@ done`;
     data = {},
   ): Fault {
     return new Fault(code, `cannot ${action} database ${this.#service}: ${reason}`, {
-      data: { ...data, service: this.#service, output: output.slice(0, MAX_OUTPUT_LINES) },
+      data: { ...data, service: this.#service, output: output.slice(0, MAX_OUTPUT_LINES).map(oneLine) },
     });
   }
 }

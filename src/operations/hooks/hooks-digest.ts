@@ -1,4 +1,5 @@
 // Computes the digests that detect changes to a stack's hooks.
+
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import { flattenActions } from '../../core/hook/action.ts';
@@ -9,16 +10,18 @@ import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import { isWithin } from '../../core/paths.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
+import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const digests = new WeakMap<LoadedStack, string>();
 
-/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks and no backup.yaml. */
+/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks, dump jobs or backup.yaml. */
 export function computeHooksDigest(stack: LoadedStack): string {
   const cached = digests.get(stack);
   if (cached !== undefined) return cached;
-  const backup = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;
+  const ofApp = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;
+  const backup = hasDumpJobs(stack.backup) ? [ofApp, stack.backup] : ofApp;
   const isEmpty = Object.keys(stack.hooks).length === 0 && backup === undefined;
   const digest = isEmpty
     ? ''

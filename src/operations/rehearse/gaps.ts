@@ -1,4 +1,5 @@
 // Lists what a rehearsal does not exercise, and tells whether its archive has anything to run on.
+import { hasFullFirstBoot } from '../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { describeAction, flattenActions, isHttpAction } from '../../core/hook/action.ts';
@@ -15,7 +16,8 @@ const isEmpty = ({ contentBytes, entries }: Manifest['payloads'][number]): boole
   contentBytes === undefined ? entries.count <= 1 : contentBytes === 0;
 
 /** Says why the archive gives the update no data to run on, or returns null. */
-export function explainMissingData({ payloads }: Manifest): string | null {
+export function explainMissingData({ payloads, databases }: Manifest): string | null {
+  if (databases?.some(({ tables }) => tables.length > 0)) return null;
   if (payloads.length === 0) return 'the archive holds no volume or folder';
   return payloads.every(isEmpty) ? 'all volumes and folders in the archive are empty' : null;
 }
@@ -49,7 +51,7 @@ export function listGaps(update: EvaluatedStack, manifest: Manifest): readonly s
   return [
     ...describeUncoveredData(manifest).map((detail) => `not in the archive: ${detail}`),
     ...manifest.volumes
-      .filter(({ payload, external }) => payload === null && !external && manifest.boot.kind !== 'double')
+      .filter(({ payload, external }) => payload === null && !external && !hasFullFirstBoot(manifest))
       .map(({ key }) => `volume ${key} is not in the archive, so it starts empty`),
     ...(resolved.desired.overlay?.paths ?? [])
       .filter((path) => !copied.some((name) => isWithin(path, name)))

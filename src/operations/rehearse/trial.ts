@@ -1,5 +1,6 @@
 // The steps of one rehearsal, and the verdict on how they ended.
 
+import { listDatabases } from '../../core/databases/declared.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
@@ -31,6 +32,7 @@ import { explainMissingData, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
 import type { RehearsalSubject } from './plan-update.ts';
 import { computeRehearsalKey } from './stored-results.ts';
+import { TableWatch } from './table-watch.ts';
 import { type CopyUpdate, followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';
 
 /** The steps that only prepare the copy, with what it means if one fails. The update is not to blame for that. */
@@ -66,6 +68,7 @@ export class Trial {
   readonly #limits: RehearsalLimits;
   readonly #options: CopyOptions;
   readonly #copy: string;
+  readonly #tables = new TableWatch();
   #step = 'plan';
   #archive = '';
   #planned: EvaluatedStack | null = null;
@@ -130,11 +133,19 @@ export class Trial {
       ...omitted,
     ];
 
+    const { desired } = evaluated.resolved;
+    const databases = listDatabases(planned.stack).filter(({ service }) =>
+      desired.services.some(({ name }) => name === service),
+    );
+    await this.#tables.countBefore(isolated, store.applied(this.#copy)!.desired, databases, signal);
+
     note?.(`updating ${this.#copy} to ${this.#subject.revision.slice(0, 7)}`);
     this.#update = await updateCopy(isolated, evaluated, id, this.#options);
     for (const hook of this.#update.hooks) this.#run.addHook(hook);
-    this.#step = this.#update.failure?.step ?? 'test';
+    this.#step = this.#update.failure?.step ?? 'tables';
     if (this.#update.failure) throw this.#update.failure.fault;
+    await this.#tables.compare(isolated, desired, signal);
+    this.#step = 'test';
     await testCopy(isolated, this.#copy, this.#options, this.#run.addHook);
   }
 
@@ -173,7 +184,7 @@ export class Trial {
     const verdict = await this.#judge(fault);
     const { startedAtMs, stack, revision } = this.#run.record;
     const madeAtMs = this.#members.at(-1)?.manifest.madeAtMs;
-    const { log = [], healthCheck } = fault?.data ?? {};
+    const { output = [], log = output, healthCheck } = fault?.data ?? {};
     const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : []].flat();
     // The name of the copy means nothing to the reader, who has to fix the stack.
     const named = verdict.message.replaceAll(` of ${this.#copy} `, ' ');
@@ -191,7 +202,8 @@ export class Trial {
       migrations: this.#update?.migrations ?? [],
       updateMs: this.#update?.durationMs ?? null,
       ...(this.#update?.downtimeMs !== undefined && { downtimeMs: this.#update.downtimeMs }),
-      notExercised: [...new Set(this.#gaps.map(redact))],
+      notExercised: [...new Set([...this.#gaps, ...this.#tables.gaps].map(redact))],
+      ...(this.#tables.lost.length > 0 && { lostTables: this.#tables.lost.map(redact) }),
       atMs: clock.nowMs(),
       durationMs: clock.nowMs() - startedAtMs,
     };

@@ -8,6 +8,7 @@ import { replaceConstraints } from '../../core/render/constraints.ts';
 import { insertLabels } from '../../core/render/insert-labels.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
+import { keepServices } from '../../core/render/only-services.ts';
 import { withPrivateData } from '../../core/render/private-data.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
@@ -95,7 +96,8 @@ async function runCompose(
   checkUnsetVariables(resolution, parseProject(replaceScratch(output, scratch, treeDir)), declaration.unsetMounts);
 
   const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
-  const relocated = variant.private ? withPrivateData(pinned ?? output, variant.private, scratch.tree) : pinned;
+  const reduced = variant.only ? keepServices(pinned ?? output, variant.only) : pinned;
+  const relocated = variant.private ? withPrivateData(reduced ?? output, variant.private, scratch.tree) : reduced;
   if (variant.private?.paths?.length) {
     const paths = variant.private.paths.map((path) => {
       const inTree = archivedHostPath(path);

@@ -1,4 +1,4 @@
-// Rebuilds staged volumes from dumps by running the restore jobs in an isolated, temporary copy of the stack.
+// Rebuilds staged volumes from dumps in an isolated, temporary copy of the stack.
 
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -7,7 +7,7 @@ import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
-import { requireArchiveTools } from '../archive/read-archive.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed } from '../archive/sealed-files.ts';
 import { computeSyntheticId, createSyntheticFile, putSyntheticCommit } from '../archive/synthetic-commit.ts';
 import type { OperationContext } from '../context.ts';
@@ -19,6 +19,7 @@ import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { assertStagedDirectory, replayDatabases } from './replay-databases.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 
 export interface BootOptions {
@@ -49,7 +50,14 @@ function buildBootCommit(plan: RestorePlan): SyntheticCommit {
     );
   });
   const { ports: _ports, ...synthetic } = plan.made;
-  return { ...synthetic, ...listBootData(plan), stack: name, files, isolated: true };
+  return {
+    ...synthetic,
+    ...listBootData(plan),
+    stack: name,
+    files,
+    isolated: true,
+    ...(plan.bootOnly && { only: plan.bootOnly }),
+  };
 }
 
 /** The first boot must mount the staged copy of shared and anonymous data too, never the live one. */
@@ -84,7 +92,11 @@ export async function runFirstBoot(
   await protectSealed(deps, synthetic);
   const commit = putSyntheticCommit(state, synthetic);
   note(`first boot as ${name}`);
-  const evaluated = await deployForRestore(ctx, await evaluateForRestore(ctx, name, commit), 'heal', signal);
+  const { manifest } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
+  const planned = await evaluateForRestore(ctx, name, commit);
+  for (const database of manifest.databases ?? []) await assertStagedDirectory(ctx, plan, planned.resolved, database);
+  const evaluated = await deployForRestore(ctx, planned, 'heal', signal);
+  await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note });
   if (plan.restoreJobs.length > 0) {
     // The app's own post_restore hooks run later, on the restored stack.
     const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as EvaluatedStack['stack']['hooks'] };

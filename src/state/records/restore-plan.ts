@@ -92,6 +92,8 @@ export interface RestorePlan {
   readonly followGit: boolean;
   readonly boot: Manifest['boot'];
   readonly restoreJobs: readonly string[];
+  /** Absent if the first boot starts every service. */
+  readonly bootOnly?: Variant['only'];
   readonly volumes: readonly StagedVolume[];
   /** Present only for a Swarm stack. */
   readonly volumeNodes?: readonly VolumeNode[];

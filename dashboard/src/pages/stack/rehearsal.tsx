@@ -35,6 +35,7 @@ export function RehearsalDetails({ rehearsal }: { readonly rehearsal: Rehearsal 
             'Migration',
             renderLines(migrations.map(({ name, durationMs }) => `${formatDuration(durationMs)}, ${name}`)),
           ],
+          ['Lost tables', renderLines(rehearsal.lostTables ?? [])],
           ['Not exercised', renderLines(notExercised)],
         ]}
       />

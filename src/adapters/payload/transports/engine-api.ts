@@ -1,7 +1,10 @@
 // Transfers volume data through the Docker archive API (`docker cp`), using a container that is never started. This is
 // the last resort: reads lose extended attributes and sub-second times, writes lose setuid bits, and the engine does
 // not report the files that it skips.
+
 import { randomUUID } from 'node:crypto';
+import { TarListing } from '../../../core/archive/tar-listing.ts';
+import { encodeTarHeader, TAR_END_MARKER } from '../../../core/archive/tar-writer.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../../docker/api/client.ts';
 import {
@@ -32,6 +35,19 @@ export const NOT_CAPTURED_BY_ENGINE_API = [
   'parts of seconds of modification times',
   'sockets, and whatever the engine could not read: it does not say',
 ] as const;
+
+/** Returns a tar with only the first entry, which is the volume's root. */
+async function readRootOnly(tar: AsyncIterable<Buffer>): Promise<Buffer> {
+  const headers: Buffer[] = [];
+  const listing = new TarListing({
+    onEntry: ({ mode, uid, gid }) => void headers.push(encodeTarHeader('./', 0, '5', mode, { uid, gid })),
+  });
+  for await (const chunk of tar) {
+    listing.write(chunk);
+    if (headers[0]) return Buffer.concat([headers[0], TAR_END_MARKER]);
+  }
+  throw new Error('the response was truncated');
+}
 
 export function openEngineApiTransport(options: {
   readonly programs: Programs;
@@ -84,7 +100,7 @@ export function openEngineApiTransport(options: {
       if (excludes) return 'the Docker archive API cannot exclude files';
       return (await selectImage(signal)) === null ? 'the Docker engine has no image for a helper container' : null;
     },
-    async *read(location, { signal, onNotCaptured, onStall }) {
+    async *read(location, { signal, exclude, onNotCaptured, onStall }) {
       const { id } = await createContainer(location, signal);
       let hasFailed = false;
       try {
@@ -95,12 +111,14 @@ export function openEngineApiTransport(options: {
           signal,
         });
         try {
-          yield* streamWithStallTimeout(
+          const tar = streamWithStallTimeout(
             response as AsyncIterable<Buffer>,
             stallMs,
             `reading ${describePayloadLocation(location)}`,
             onStall,
           );
+          if (exclude.includes('*')) return yield await readRootOnly(tar);
+          yield* tar;
           if (!response.complete) throw new Error('the response was truncated');
         } catch (cause) {
           if (signal.aborted) throw toAbortFault(signal);

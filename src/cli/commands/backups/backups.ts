@@ -2,6 +2,7 @@
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
+import { describeTables } from '../../../core/databases/tables.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
@@ -211,7 +212,11 @@ export const show: Command = {
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
         ...manifest.payloads.map(
           (payload) =>
-            `payload    ${payload.kind} ${payload.name}: ${payload.entries.count} entries, ${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
+            `payload    ${payload.kind} ${payload.name}: ${payload.kind === 'dump' ? '' : `${payload.entries.count} entries, `}${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
+        ),
+        ...(manifest.databases ?? []).map(
+          ({ service, kind, version, tables }) =>
+            `database   ${service}: ${kind} ${version}, ${describeTables(tables)}`,
         ),
         `files      ${manifest.files.length + (manifest.packedFiles?.count ?? 0)} from git${manifest.app ? `, ${manifest.app.source.length + (manifest.app.packedSource?.count ?? 0)} from the app` : ''}`,
         `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,

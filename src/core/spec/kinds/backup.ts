@@ -3,19 +3,15 @@ import { type Static, Type } from 'typebox';
 import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
-import { documentHeader, Name, strict } from './common.ts';
+import { documentHeader, strict } from './common.ts';
 import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
-
-const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
 
 export const Backup = Type.Object(
   {
     ...documentHeader('Backup'),
     description: Type.Optional(Type.String()),
-    dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
-    restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
     databases: Type.Optional(Databases),
     'x-windlass-restore': Type.Optional(
       Type.Object(
@@ -39,11 +35,8 @@ export type Backup = Static<typeof Backup>;
 /** The backup settings that both an app and a stack can set. */
 export type BackupConfig = Static<typeof BackupSettings>;
 
-/**
- * A stack cannot override the volumes of an app with dump or restore jobs: an archive without the dump is not
- * restorable.
- */
-export const hasFixedVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
+export const hasDumpJobs = (settings: BackupConfig | null): boolean =>
+  (settings?.dump ?? settings?.restore) !== undefined;
 
 /** The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. */
 export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
@@ -53,7 +46,8 @@ export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | nu
     ...stack,
     quiesce: merged('quiesce'),
     exclude: merged('exclude'),
-    ...(hasFixedVolumes(app) ? { volumes: app?.volumes } : {}),
+    // An archive without the app's dump is not restorable.
+    ...(hasDumpJobs(app) ? { volumes: app?.volumes } : {}),
   };
   return Object.fromEntries(
     Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
@@ -96,6 +90,14 @@ export function checkBackupReferences(
 ): readonly Diagnostic[] {
   const diagnostics: Diagnostic[] = [...(known.jobs === null ? [] : checkBackupSchedules(backup, place))];
   const { jobs } = known;
+  if (jobs !== null && backup.databases && hasDumpJobs(backup))
+    diagnostics.push({
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: 'an app cannot have both `databases` and its own `dump` or `restore` jobs',
+      help: 'remove one of them',
+      place: place(['databases'], 'key'),
+    });
   if (jobs !== null)
     for (const list of ['dump', 'restore'] as const)
       for (const [index, job] of (backup[list] ?? []).entries())

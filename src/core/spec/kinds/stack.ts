@@ -144,8 +144,12 @@ export const Databases = mapOf(
   'a map of services to their kind of database server; backups dump them while they run',
 );
 
+const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
+
 export const BackupSettings = Type.Object(
   {
+    dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
+    restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
     quiesce: Type.Optional(
       mapOf(
         Service,

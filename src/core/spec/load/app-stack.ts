@@ -1,8 +1,10 @@
 // Validates a stack that is an instance of an app.
 
+import { readAppBackup } from '../../render/app/render-app.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { asFirstReleased } from '../former-apps.ts';
 import type { AppSpec } from '../kinds/app.ts';
+import { hasDumpJobs } from '../kinds/backup.ts';
 import { PHASES } from '../kinds/hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
@@ -82,8 +84,16 @@ export function buildAppStack(
   diagnostics.push(
     ...checkPlugs(app.name, spec, document),
     ...checkHookActions(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
-    ...checkSettings(doc, document, settings.runtime),
+    ...checkSettings(doc, document, settings.runtime, [...entry.jobs.keys()]),
   );
+  if ((doc.databases || hasDumpJobs(doc.backup ?? null)) && hasDumpJobs(readAppBackup(app)?.value ?? null))
+    diagnostics.push({
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: `app ${app.name} already takes its own dumps`,
+      help: 'remove `databases`, `backup.dump` and `backup.restore`',
+      place: document.place([doc.databases ? 'databases' : 'backup'], 'key'),
+    });
   const hooks: Record<string, readonly unknown[]> = {};
   for (const phase of PHASES) {
     const actions = [...(spec.hooks?.[phase] ?? []), ...(doc.hooks?.[phase] ?? [])];

@@ -51,7 +51,7 @@ export function buildComposeStack(
   if (document && doc)
     diagnostics.push(
       ...checkHookActions(doc.hooks, new Set(declaration.jobs.map(getJobName)), jobs, document, project.services),
-      ...checkSettings(doc, document, settings.runtime),
+      ...checkSettings(doc, document, settings.runtime, declaration.jobs.map(getJobName)),
       ...checkAgainstProject(ctx, doc, document, project),
     );
   const vars = { ...project.environment, ...ctx.mergeVars(node, document) };
@@ -102,7 +102,7 @@ function checkAgainstProject(
       severity: 'warning',
       code: 'BACKUP_FILE_UNUSED',
       summary: `${stray} is ignored: only apps have a backup.yaml`,
-      help: 'write `quiesce`, `volumes` and `exclude` under `backup:` of stack.yaml',
+      help: 'write its settings under `backup:` of stack.yaml',
       place: { file: stray, line: 1, column: 1 },
     });
   for (const key of ['ports', 'replicas', 'databases'] as const)

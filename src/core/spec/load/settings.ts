@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
-import { checkBackupSchedules } from '../kinds/backup.ts';
+import { checkBackupReferences } from '../kinds/backup.ts';
 import type { Fleet } from '../kinds/fleet.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
@@ -79,12 +79,20 @@ export function resolveSettings(
 }
 
 /** Checks what the schema cannot express. */
-export function checkSettings(doc: Stack, checked: Checked<'Stack'>, runtime: LoadedStack['runtime']): Diagnostic[] {
+export function checkSettings(
+  doc: Stack,
+  checked: Checked<'Stack'>,
+  runtime: LoadedStack['runtime'],
+  jobs: readonly string[],
+): Diagnostic[] {
   const diagnostics = runtime === 'swarm' ? checkSwarmSettings(doc, checked) : [];
   for (const [index, window] of (doc.windows ?? []).entries())
     diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
   diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place(['imageUpdates', 'schedule'])));
-  if (doc.backup) diagnostics.push(...checkBackupSchedules(doc.backup, (path) => checked.place(['backup', ...path])));
+  if (doc.backup)
+    diagnostics.push(
+      ...checkBackupReferences(doc.backup, { jobs, services: null }, (path) => checked.place(['backup', ...path])),
+    );
   if (doc.suspend?.until !== undefined && Number.isNaN(Date.parse(doc.suspend.until)))
     diagnostics.push({
       severity: 'error',

@@ -24,7 +24,7 @@ export interface CaptureInput {
 export interface BackupSource {
   readonly location: BackupDataSource;
   /** The fields of the payload record that say where the data belongs. */
-  readonly identity: Pick<PayloadRecord, 'kind' | 'name' | 'file' | 'anonymous' | 'undeclared' | 'exclude'>;
+  readonly identity: Pick<PayloadRecord, 'kind' | 'name' | 'file' | 'anonymous' | 'undeclared' | 'exclude' | 'rebuilt'>;
   readonly source: PayloadSource;
   /** The globs of the paths to leave out, relative to the source's root. */
   readonly exclude: readonly string[];

@@ -2,11 +2,12 @@
 
 import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
+import { type DumpJobPlan, isReplaceable, planDumpJobs } from '../../../core/databases/dump-jobs.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
 import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
-import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
+import { type BackupConfig, hasDumpJobs } from '../../../core/spec/kinds/backup.ts';
 import { listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { Payloads } from '../../../ports/payloads.ts';
 import { findInInventory } from '../../../state/inventory.ts';
@@ -20,7 +21,8 @@ import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import { openSwarmBackup } from '../swarm/backup-context.ts';
 import { type BackupSource, type CaptureInput, type DataLocation, excluded, leaveUncovered } from './data-location.ts';
-import { type LiveMount, listLiveMounts } from './live-mounts.ts';
+import { type LiveMount, listLiveMounts, listWriters } from './live-mounts.ts';
+import { type RebuiltFolder, withRebuiltFolders } from './rebuilt-folders.ts';
 import { selectPaths } from './select-paths.ts';
 import { type MountedVolume, selectTaskVolume, selectVolumes } from './select-volumes.ts';
 
@@ -34,6 +36,10 @@ export interface CapturePlan {
   readonly notCaptured: readonly string[];
   /** Everything that is mounted, whether it is captured or not. */
   readonly locations: readonly DataLocation[];
+  /** Null without `dump` and `restore` jobs. */
+  readonly jobs: DumpJobPlan<DataLocation> | null;
+  /** Returns the plan in which dumps take the place of these folders. */
+  withRebuilt(folders: readonly RebuiltFolder[]): CapturePlan;
 }
 
 export async function planCapture(
@@ -55,11 +61,20 @@ export async function planCapture(
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const skipsMissing = purpose === 'safety' || ctx.deps.store.applied(subject.stack.name) === null;
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, signal };
-  const { locations: inVolumes, volumes } = await selectVolumes(input);
   const inTasks = desired.swarm ? await listStackTaskData(ctx, desired.project, signal) : [];
-  const selected = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(input, use)), ...(await selectPaths(input))];
-  const locations = selected.map((data) => (skipped.includes(data.source) ? leaveInPlace(data) : data));
-  const captured = locations.flatMap(({ capture }) => capture ?? []);
+  const select = async (from: CaptureInput) => {
+    const { locations: inVolumes, volumes } = await selectVolumes(from);
+    const selected = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(from, use)), ...(await selectPaths(from))];
+    return { volumes, locations: selected.map((data) => (skipped.includes(data.source) ? leaveInPlace(data) : data)) };
+  };
+  const first = await select(input);
+  const jobs = hasDumpJobs(settings)
+    ? planDumpJobs(subject.stack, settings, model, listStorage(settings, first.locations))
+    : null;
+  // An app's first boot rebuilds all of its excluded volumes instead.
+  const rebuilt = jobs && hasDumpJobs(subject.stack.backup) ? jobs.rebuilt : [];
+  const { locations, volumes } =
+    rebuilt.length === 0 ? first : await select(including(input, first.locations, rebuilt));
   const names = locations.map(({ location }) => location);
   const copied = ctx.deps.source.variant?.(subject.snapshot.revision.commit)?.private;
   const unmatched = [
@@ -70,21 +85,50 @@ export async function planCapture(
       [...mounts.map(({ source }) => source), ...(copied?.paths ?? [])],
     ),
   ];
-  const notCaptured = [
-    ...locations.flatMap(({ verdict }) => (verdict && verdict.status !== 'captured' ? verdict.detail : [])),
-    ...describeHostSecrets(input, model),
-    ...captured.flatMap(({ location: { kind, name }, exclude }) =>
-      exclude.map((path) => `${path} of ${kind} ${name} is excluded`),
-    ),
-    ...unmatched.map(describeUnmatchedGlob),
-  ];
-  return {
-    captured,
-    volumes,
-    mounts: locations.flatMap(toMountCoverage),
-    notCaptured: [...new Set(notCaptured)],
-    locations,
+  const describe = (all: readonly DataLocation[]): CapturePlan => {
+    const captured = all.flatMap(({ capture }) => capture ?? []);
+    const notCaptured = [
+      ...all.flatMap(({ verdict }) => (verdict && verdict.status !== 'captured' ? verdict.detail : [])),
+      ...describeHostSecrets(input, model),
+      ...captured.flatMap(({ location: { kind, name }, exclude }) =>
+        exclude.map((path) => `${path} of ${kind} ${name} is excluded`),
+      ),
+      ...unmatched.map(describeUnmatchedGlob),
+    ];
+    return {
+      captured,
+      volumes,
+      mounts: all.flatMap(toMountCoverage),
+      notCaptured: [...new Set(notCaptured)],
+      locations: all,
+      jobs,
+      withRebuilt: (folders) => describe(withRebuiltFolders(all, folders)),
+    };
   };
+  return describe(locations).withRebuilt(
+    rebuilt.map(({ source }) => ({ source, inside: '', servers: [], sizeBytes: 0 })),
+  );
+}
+
+const listStorage = (settings: BackupConfig, locations: readonly DataLocation[]) =>
+  locations.flatMap(({ verdict, ...data }) =>
+    verdict === null || verdict.reason === 'missing'
+      ? []
+      : {
+          ...data,
+          verdict,
+          status: verdict.status,
+          writers: listWriters(data.mounts),
+          isReplaceable: isReplaceable(settings, data.location, data.type === 'external-volume'),
+        },
+  );
+
+/** Changes the selection so that it no longer excludes the `added` locations. */
+function including(input: CaptureInput, all: readonly DataLocation[], added: readonly DataLocation[]): CaptureInput {
+  const exclude = all
+    .filter(({ verdict, source }) => verdict?.reason === 'excluded' && !added.some((data) => data.source === source))
+    .map(({ location }) => location.name);
+  return { ...input, settings: { ...input.settings, volumes: { exclude } }, optOuts: exclude };
 }
 
 async function listStackTaskData(ctx: OperationContext, project: string, signal: AbortSignal) {

@@ -87,7 +87,7 @@ export function toArchivedData(
 ): ArchivedData {
   const used = planned && [...planned.plan.volumes, ...planned.plan.folders].map(({ payload }) => payload);
   const payloads = manifest.payloads
-    .filter(({ name }) => used?.includes(name) ?? true)
+    .filter(({ kind, name }) => kind !== 'dump' && (used?.includes(name) ?? true))
     .map((payload) => ({ ...payload, exclude: listArchivedGlobs(manifest, payload) }));
   const rebuilt = listVolumesToCreate(manifest).flatMap(({ key, payload }) =>
     payload === null ? { kind: 'volume' as const, name: key } : [],

@@ -2,6 +2,7 @@
 // up.
 
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
+import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
@@ -58,10 +59,15 @@ async function runDrill(
     const members = await listMembers(deps, stack, (id) => (archive = id));
     const isolatedCtx = createIsolatedContext(ctx);
     await restoreCopies(ctx, isolatedCtx, { id, members }, options);
-    const summary = (await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook))
+    const health = (await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook))
       ? 'restored, and the `test` hooks passed'
       : 'restored and healthy; the stack has no `test` hooks';
-    const uncovered = describeUncoveredData(members.at(-1)!.manifest);
+    const { manifest } = members.at(-1)!;
+    const counts = (manifest.databases ?? []).map(
+      ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
+    );
+    const summary = [health, ...counts].join('; ');
+    const uncovered = describeUncoveredData(manifest);
     const result: Pick<LastDrill, 'outcome' | 'message'> =
       uncovered.length === 0
         ? { outcome: 'verified', message: summary }

@@ -1,5 +1,7 @@
 // Describes a restore plan for its approvers.
+
 import { listManifestBlobs, type Manifest } from '../../../core/archive/manifest.ts';
+import { describeTables } from '../../../core/databases/tables.ts';
 import { diffFields } from '../../../core/diff/fields.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
 import { formatDiscard, formatUtcMinute } from '../../../core/request/discard.ts';
@@ -53,6 +55,11 @@ export async function describeRestorePlan(
       lines.push(
         `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
       );
+  for (const { service, tables } of manifest.databases ?? [])
+    lines.push(`database ${service} is replayed from its dump, and must then have its ${describeTables(tables)}`);
+  for (const { kind, name, rebuilt } of plan.restoreJobs.length > 0 ? manifest.payloads : [])
+    for (const path of rebuilt?.paths ?? [])
+      lines.push(`${path && `${path} of `}${kind} ${name} is created empty and filled by the first boot`);
   for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
   for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
   const declared = live?.fleet.stacks.get(target);

@@ -1,6 +1,7 @@
 // Adds up what a restore writes to each disk, and checks that it fits. It reserves nothing.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Disk } from '../../../ports/payloads.ts';
 import type { VolumeNode } from '../../../state/records/restore-plan.ts';
@@ -32,11 +33,13 @@ export const listStagedData = (
   { payloads }: Manifest,
   volumeNodes: readonly VolumeNode[] = [],
 ): readonly StagedData[] =>
-  payloads.map((payload) => ({
-    isFolder: isPathPayload(payload),
-    bytes: payload.plainBytes,
-    node: volumeNodes.find(({ key }) => key === payload.name)?.node,
-  }));
+  payloads
+    .filter(({ kind }) => kind !== 'dump')
+    .map((payload) => ({
+      isFolder: isPathPayload(payload),
+      bytes: getRestoredBytes(payload),
+      node: volumeNodes.find(({ key }) => key === payload.name)?.node,
+    }));
 
 /** `ctx` is that of the disk's node. A disk that this process cannot see gives no need. */
 export async function createSpaceNeed(

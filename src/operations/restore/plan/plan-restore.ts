@@ -189,7 +189,15 @@ export async function planRestore(
   for (const other of others.filter(isOnTargetNode)) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
-      : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices, listSharedData(manifest));
+      : await findSharedDataConflict(
+          ctx,
+          other,
+          evaluated.resolved,
+          signal,
+          devices,
+          listSharedData(manifest),
+          other === target ? manifest.bootServices : undefined,
+        );
     if (why !== null) return { kind: 'wait', why };
   }
   // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
@@ -234,6 +242,12 @@ export async function planRestore(
     followGit: request.then === 'follow-git',
     boot: { ...manifest.boot },
     restoreJobs: [...manifest.restoreJobs],
+    ...(manifest.bootServices && {
+      bootOnly: {
+        services: manifest.bootServices,
+        unchecked: (manifest.databases ?? []).map(({ service }) => service),
+      },
+    }),
     volumes,
     folders,
     ...inOverlay,

@@ -2,6 +2,7 @@
 
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { isWithin } from '../../../core/paths.ts';
+import { withDependencies } from '../../../core/render/only-services.ts';
 import type { PrivateData } from '../../../core/render/private-data.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { formatLocation, overlaps } from '../../../core/storage/location.ts';
@@ -18,16 +19,18 @@ export const describeSharedData = (shared: string, user: string, live: string): 
 
 /**
  * A second instance mounts the original of each external volume and host path that is not `archived`. Returns a reason to
- * wait if `second` would write to one that the running stack `live` mounts. `devices` lists the volumes of `live` whose
- * device `second` mounts under another name.
+ * wait if `second` would write to one that the running stack `live` mounts. `allDevices` lists the volumes of `live`
+ * whose device `second` mounts under another name.
  */
 export async function findSharedDataConflict(
   ctx: OperationContext,
   live: string,
   second: Resolved,
   signal: AbortSignal,
-  devices: readonly string[],
+  allDevices: readonly string[],
   archived: Pick<PrivateData, 'volumes' | 'paths'>,
+  /** Set if only these services of `second` start, with their dependencies. */
+  services?: readonly string[],
 ): Promise<string | null> {
   const node = ctx.node.name;
   const stacksDir = getStacksDir(ctx.deps.settings.stateDir);
@@ -36,9 +39,11 @@ export async function findSharedDataConflict(
     location.kind === 'volume'
       ? external.some(({ name }) => name === location.name)
       : ![stacksDir, ...(archived.paths ?? [])].some((folder) => isWithin(location.path, folder));
-  const written = listModelUses(await second.project(signal), { node }).filter(
-    (use) => use.isWritable && isOriginal(use),
-  );
+  const model = await second.project(signal);
+  const started = services && withDependencies(model, services);
+  const uses = listModelUses(model, { node }).filter(({ service }) => started?.includes(service) ?? true);
+  const devices = started ? allDevices.filter((name) => uses.some((use) => getVolumeName(use) === name)) : allDevices;
+  const written = uses.filter((use) => use.isWritable && isOriginal(use));
   if (written.length + devices.length === 0) return null;
   const isShared = ({ location }: Use): boolean =>
     (location.kind === 'volume' && [...devices, ...written.map(getVolumeName)].includes(location.name)) ||

@@ -115,7 +115,7 @@ export async function planRestorePlacement(
   target: string,
   signal: AbortSignal,
 ): Promise<RestorePlacement> {
-  const path = manifest.payloads.find(({ kind }) => kind !== 'volume');
+  const path = manifest.payloads.find(({ kind }) => kind !== 'volume' && kind !== 'dump');
   if (path) throw createHostPathFault(path.name);
   const project = getProjectName(target);
   const live = ctx.deps.store.applied(target)?.desired;

@@ -1,6 +1,7 @@
 // Finds out, before anything is stopped, whether the moves of a switch are permitted and what space their copies need.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
 import { readBacking } from '../../../core/storage/location.ts';
 import { type DataLocation, describeLocation } from '../../../ports/data-mover.ts';
@@ -121,5 +122,6 @@ function findRestoredBytes(plan: RestorePlan, manifest: Manifest, { staged }: Sw
   }
   const { payload, anonymous } = plan.volumes.find(({ name }) => name === staged.name) ?? {};
   const kind = anonymous ? 'anonymous' : 'volume';
-  return manifest.payloads.find((record) => record.kind === kind && record.name === payload)?.plainBytes ?? 0;
+  const found = manifest.payloads.find((record) => record.kind === kind && record.name === payload);
+  return found ? getRestoredBytes(found) : 0;
 }

@@ -1,7 +1,9 @@
 // Finds the paths inside restored data that backups leave out. No archive holds them, so the live ones must stay.
+
 import { relative } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
 import { type BackupDataSource, listExcludedPaths } from '../../../core/spec/backup-selection.ts';
 import { matchGlob } from '../../../core/spec/glob.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
@@ -33,7 +35,10 @@ export function listVolumeExclusions({ manifest, settings }: Exclusions, volume:
   const payload = manifest.payloads.find((found) => found.kind === kind && found.name === volume.payload);
   if (!payload) return [];
   const current = listExcludedPaths(settings, { kind, name: payload.name });
-  return [...new Set([...listArchivedGlobs(manifest, payload), ...current])];
+  return withoutRebuiltPaths(
+    [...new Set([...listArchivedGlobs(manifest, payload), ...current])],
+    payload.rebuilt?.paths,
+  );
 }
 
 export function listFolderExclusions(
@@ -52,8 +57,12 @@ export function listFolderExclusions(
       inside === '' ? glob : `${escapeTarGlob(inside)}/${glob}`,
     );
   };
-  const archived = listArchivedGlobs(manifest, findFolderPayload(manifest, folder));
-  return [...new Set([...archived, ...['', ...Object.values(folder.inner ?? {})].flatMap(listCurrent)])];
+  const payload = findFolderPayload(manifest, folder);
+  const current = ['', ...Object.values(folder.inner ?? {})].flatMap(listCurrent);
+  return withoutRebuiltPaths(
+    [...new Set([...listArchivedGlobs(manifest, payload), ...current])],
+    payload.rebuilt?.paths,
+  );
 }
 
 /** In tar's globs, a wildcard also matches a leading dot. */

@@ -1,0 +1,25 @@
+// Relates a server's data directory to mounts and to excluded paths.
+import { isWithin } from '../paths.ts';
+import { matchGlob } from '../spec/glob.ts';
+
+/** Returns the innermost of a container's mounts that holds the directory. */
+export const findHoldingMount = <Mount extends { readonly target: string }>(
+  mounts: readonly Mount[],
+  directory: string,
+): Mount | undefined =>
+  mounts
+    .filter(({ target }) => isWithin(directory, target))
+    .sort((a, b) => a.target.length - b.target.length)
+    .at(-1);
+
+/**
+ * Drops the globs of `backup.exclude` that reach into a folder which a replay fills. A restore would otherwise mix the
+ * previous server's files into it. The root is ''.
+ */
+export const withoutRebuiltPaths = (globs: readonly string[], folders: readonly string[] = []): readonly string[] =>
+  globs.filter((glob) => {
+    const patterns = glob.split('/').filter((part) => part !== '' && part !== '.');
+    const matches = (name: string, index: number): boolean =>
+      name === '' || index >= patterns.length || matchGlob(patterns[index]!, name);
+    return !folders.some((folder) => folder.split('/').every(matches));
+  });

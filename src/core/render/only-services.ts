@@ -1,0 +1,51 @@
+// Reduces a project to the services that a replay needs, and keeps them apart from the live stack.
+import { type ComposeProject, type ComposeService, parseEscapedProject } from '../compose/project.ts';
+
+export interface OnlyServices {
+  /** Their dependencies stay too. */
+  readonly services: readonly string[];
+  /** These lose their health check unless another service waits for it, because it may need the replayed data. */
+  readonly unchecked: readonly string[];
+}
+
+/** Compose lists `links`, `volumes_from` and shared namespaces in `depends_on` too. */
+export function withDependencies({ services }: ComposeProject, names: readonly string[]): readonly string[] {
+  const found = new Set(names);
+  for (const name of found) for (const other of Object.keys(services[name]?.depends_on ?? {})) found.add(other);
+  return [...found].filter((name) => Object.hasOwn(services, name));
+}
+
+const mapValues = <Value>(
+  map: Readonly<Record<string, Value>> | undefined,
+  change: (value: Value, key: string) => unknown,
+) => Object.fromEntries(Object.entries(map ?? {}).map(([key, value]) => [key, change(value, key)]));
+
+/**
+ * Networks and volumes get the project's own names. On a shared network, live clients would find the copy under the
+ * server's name and write to it. The result must go through Compose again before it is hashed.
+ */
+export function keepServices(text: string, only: OnlyServices): string {
+  const project = parseEscapedProject(text);
+  const names = withDependencies(project, only.services);
+  const isAwaited = (name: string): boolean =>
+    names.some((other) => project.services[other]?.depends_on?.[name]?.condition === 'service_healthy');
+  const detach = (service: ComposeService | undefined, name: string) => ({
+    ...service,
+    external_links: undefined,
+    ...(/^(?:host$|container:)/.test(service?.network_mode ?? '') && { network_mode: undefined }),
+    // Swarm must start a server again that was stopped to read its settings.
+    ...(only.unchecked.includes(name) &&
+      service?.deploy && { deploy: { ...service.deploy, restart_policy: undefined } }),
+    ...(only.unchecked.includes(name) && !isAwaited(name) && { healthcheck: { disable: true } }),
+  });
+  return JSON.stringify({
+    ...project,
+    services: Object.fromEntries(names.map((name) => [name, detach(project.services[name], name)])),
+    networks: mapValues(project.networks, (network, key) =>
+      network?.internal && !network.external ? { ...network, name: `${project.name}_${key}` } : {},
+    ),
+    volumes: mapValues(project.volumes, (volume, key) =>
+      volume?.external ? volume : { ...volume, name: `${project.name}_${key}` },
+    ),
+  });
+}

@@ -1,0 +1,141 @@
+// Streams the dump of each declared database into the archive, or decides that its stopped files take its place.
+import { join, relative } from 'node:path';
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
+import type { DatabaseRecord } from '../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { listMounts } from '../../core/compose/project.ts';
+import { findHoldingMount } from '../../core/databases/data-directory.ts';
+import type { Database } from '../../core/databases/recipe.ts';
+import { describeTables } from '../../core/databases/tables.ts';
+import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
+import { formatSourceGlob, isForRestic } from '../../core/spec/backup-selection.ts';
+import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
+import type { BlobWriter as RepositoryWriter } from '../../ports/blob-repository.ts';
+import { requireArchivedFiles } from '../archive/read-archive.ts';
+import type { OperationContext } from '../context.ts';
+import { findServer } from '../databases/find-server.ts';
+import type { HookSubject } from '../hooks/load-revision.ts';
+import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import type { BlobWriter } from './blob-writer.ts';
+import type { DataLocation } from './capture/data-location.ts';
+import { cleanPath } from './capture/live-mounts.ts';
+import type { RebuiltFolder } from './capture/rebuilt-folders.ts';
+
+export interface DumpInput extends TransferListeners {
+  readonly subject: HookSubject;
+  readonly settings: BackupConfig;
+  readonly locations: readonly DataLocation[];
+  readonly writer: BlobWriter;
+  readonly repository: RepositoryWriter | null;
+  /** A broken database must not block the restore or the deploy that would repair it. */
+  readonly toleratesFailure: boolean;
+  readonly signal: AbortSignal;
+}
+
+export interface Dump {
+  readonly database: DatabaseRecord;
+  readonly payload: PayloadRecord;
+  readonly folder: RebuiltFolder;
+}
+
+export interface Dumps {
+  readonly dumped: readonly Dump[];
+  readonly skipped: readonly { readonly service: string; readonly message: string }[];
+}
+
+export async function dumpDatabases(
+  ctx: OperationContext,
+  databases: readonly Database[],
+  input: DumpInput,
+): Promise<Dumps> {
+  const dumped: Dump[] = [];
+  const skipped: Dumps['skipped'][number][] = [];
+  for (const database of databases) {
+    const result = await dumpDatabase(ctx, database, input).catch((error: unknown) => {
+      if (!input.toleratesFailure || input.signal.aborted || !(error instanceof Fault)) throw error;
+      return useFiles(error.message);
+    });
+    if (typeof result !== 'string') dumped.push(result);
+    else skipped.push({ service: database.service, message: `database ${database.service} ${result}` });
+  }
+  return { dumped, skipped };
+}
+
+const useFiles = (reason: string): string => `is backed up as stopped files instead of a dump: ${reason}`;
+
+/** A string says why there is no dump. */
+async function dumpDatabase(ctx: OperationContext, database: Database, input: DumpInput): Promise<Dump | string> {
+  const { subject, signal, note, writer } = input;
+  const { service } = database;
+  const server = await findServer(ctx, subject.resolved.desired, database, signal);
+  if (!server) return useFiles('it is not running, or has several replicas');
+  const found = await server.inspect();
+  if ('obstacle' in found) return useFiles(found.obstacle);
+  const { dataDirectory, sizeBytes, version, logins } = found.facts;
+
+  const mounts = input.locations.flatMap((data) =>
+    data.mounts.flatMap((mount) => (mount.service === service ? { target: mount.target, data } : [])),
+  );
+  const mount = findHoldingMount(mounts, dataDirectory);
+  const refuse = (reason: string) =>
+    new Fault('DUMP_FAILED', `no restore could bring database ${service} back: ${reason}`);
+  if (!mount?.data.verdict) throw refuse(`its data directory ${dataDirectory} is on no volume or mounted folder`);
+  const { verdict, location, source } = mount.data;
+  if (verdict.status === 'excluded') throw refuse(`\`backup.volumes\` leaves out ${formatSourceGlob(location)}`);
+  if (verdict.status === 'uncovered') return `is not backed up: ${verdict.help}`;
+  const inner = mounts.find(({ target }) => isStrictlyWithin(target, dataDirectory));
+  if (inner) return useFiles(`${inner.target} is mounted inside its data directory`);
+  // After a failed deploy, the archived revision would replay into other storage than the server now has.
+  if (mounts.some(({ target, data }) => target === mount.target && data !== mount.data))
+    return useFiles('it runs on other storage than its last successful deploy');
+  const declared = listMounts(await subject.resolved.project(signal), service);
+  const subpath = declared.find(({ target }) => cleanPath(target) === mount.target)?.volume?.subpath ?? '';
+
+  note?.(`dumping database ${service}`);
+  const settings = await writer.put(Buffer.from(JSON.stringify(await server.readSettings())));
+  const dump = server.dump();
+  const repository = isForRestic(input.settings, location) ? input.repository : null;
+  const payload = await storeDump(ctx, service, dump.stream, { ...input, repository });
+  const tables = [...dump.getTables()];
+  note?.(`dumped ${describeTables(tables)}`);
+  return {
+    database: { service, kind: database.kind, version, dataDirectory, logins: [...logins], settings, tables },
+    payload,
+    folder: { source, inside: join(subpath, relative(mount.target, dataDirectory)), servers: [service], sizeBytes },
+  };
+}
+
+function storeDump(
+  { deps }: OperationContext,
+  service: string,
+  dump: AsyncIterable<Uint8Array>,
+  input: DumpInput,
+): Promise<PayloadRecord> {
+  const { repository, writer, subject, signal } = input;
+  return withTransferMeter(deps.clock, input, async (report) => {
+    let plainBytes = 0;
+    async function* measure(): AsyncGenerator<Uint8Array> {
+      for await (const chunk of dump) {
+        plainBytes += chunk.length;
+        report(`dumping database ${service}`, plainBytes, null);
+        yield chunk;
+      }
+    }
+    const stored = repository
+      ? await repository.put(measure(), { stack: subject.stack.name, signal })
+      : { blob: await writer.put(requireArchivedFiles(deps).compress(measure())) };
+    return {
+      kind: 'dump',
+      name: service,
+      format: repository ? 'raw' : 'raw+zstd',
+      ...stored,
+      plainDigest: stored.blob.digest,
+      plainBytes,
+      entries: { count: 0, digest: sha256Hex(new Uint8Array()) },
+      root: null,
+      way: 'engine-api',
+      notCaptured: [],
+    };
+  });
+}
