@@ -346,11 +346,11 @@ export const FAULTS = {
   },
   REPLAY_FAILED: {
     retry: 'manual',
-    help: "the live data is unchanged; run `windlass drill STACK` to see the tool's output",
+    help: "the live data is unchanged; run `windlass backups drill STACK` to see the tool's output",
   },
   ROWS_DIFFER: {
     retry: 'manual',
-    help: 'the live data is unchanged; run `windlass drill STACK` or `windlass rehearse STACK` to see the tables',
+    help: 'the live data is unchanged; run `windlass backups drill STACK` or `windlass rehearse STACK` to see the tables',
   },
   PAYLOAD_MISSING: {
     retry: 'manual',

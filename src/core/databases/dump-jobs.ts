@@ -56,6 +56,7 @@ export function planDumpJobs<Item extends Storage>(
   const destinations = storage.filter(
     (item) => item.status === 'captured' && (!dump || listJobs(dump).some((job) => mayWrite(job, model, item))),
   );
+  const hasExcludedPaths = ({ location }: Storage): boolean => listExcludedPaths(settings, location).length > 0;
   const format = ({ location }: Storage): string => formatSourceGlob(location);
 
   function findProblem(): DumpJobProblem | null {
@@ -72,11 +73,11 @@ export function planDumpJobs<Item extends Storage>(
         help: "mount a volume for the dump in the job's service, and do not exclude it",
       };
     if (!restore) {
-      const lost = (started.length > 0 ? ofServers : storage).find(({ status }) => status === 'excluded');
+      const lost = (started.length > 0 ? ofServers : storage).find((item) => item.status === 'excluded' || hasExcludedPaths(item));
       if (!lost) return null;
       return {
         key: 'dump',
-        summary: `${format(lost)} is excluded, and no job replays its dump`,
+        summary: `files of ${format(lost)} are excluded, and no job replays the dump`,
         help: 'name that job in `restore`, or use `databases` instead',
       };
     }
@@ -95,7 +96,7 @@ export function planDumpJobs<Item extends Storage>(
         summary: `a restore could not replace ${format(foreign)}`,
         help: 'list it in `hostPaths` or `externalVolumes`, as well as in `volumes.exclude`',
       };
-    const kept = ofServers.find(({ location }) => listExcludedPaths(settings, location).length > 0);
+    const kept = ofServers.find(hasExcludedPaths);
     if (!kept) return null;
     return {
       key: 'restore',
