@@ -36,7 +36,11 @@ const COMPOSE = {
   services: {
     pg: {
       image: POSTGRES_15_IMAGE.tag,
-      environment: { POSTGRES_USER: 'shop', POSTGRES_PASSWORD: 'for-the-shop', PGDATA: '/var/lib/postgresql/data/main' },
+      environment: {
+        POSTGRES_USER: 'shop',
+        POSTGRES_PASSWORD: 'for-the-shop',
+        PGDATA: '/var/lib/postgresql/data/main',
+      },
       volumes: ['./data:/var/lib/postgresql/data', './init:/docker-entrypoint-initdb.d'],
       healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '2s', start_period: '5m' },
     },
@@ -54,7 +58,12 @@ const COMPOSE = {
     },
     'pg-client': declareClient('pg', POSTGRES_15_IMAGE.tag),
     'maria-client': declareClient('maria', MARIADB_IMAGE.tag),
-    store: { image: 'windlass-test/busybox:1', init: true, command: 'sleep 1d', volumes: ['./store:/store', 'dump:/dump'] },
+    store: {
+      image: 'windlass-test/busybox:1',
+      init: true,
+      command: 'sleep 1d',
+      volumes: ['./store:/store', 'dump:/dump'],
+    },
     web: {
       image: 'windlass-test/busybox:1',
       init: true,
@@ -78,7 +87,8 @@ const shell = (service: string, script: string) => host.docker('exec', `${PROJEC
 const readLog = async (server: Server) => (await host.docker('logs', `${PROJECT}-${server}-client-1`)).split('\n');
 const describeServers = () =>
   host.docker('inspect', '-f', '{{.Id}} {{.State.StartedAt}}', ...SERVERS.map((name) => `${PROJECT}-${name}-1`));
-const readManifest = async (id: string) => (await fleet.readJson<{ manifest: Manifest }>('backups', 'show', id)).manifest;
+const readManifest = async (id: string) =>
+  (await fleet.readJson<{ manifest: Manifest }>('backups', 'show', id)).manifest;
 
 async function expectRows(counts: Record<Server, number>): Promise<void> {
   for (const server of SERVERS) {
@@ -98,7 +108,10 @@ beforeAll(async () => {
   const images = [POSTGRES_15_IMAGE.tag, MARIADB_IMAGE.tag, 'windlass-test/busybox:1'];
   hosts = await startHosts(IS_FULL_SWEEP ? ['attic', 'spare'] : ['attic'], { images });
   host = hosts.hosts.attic;
-  fleet = new RemoteFleet({ attic: host.getSettings('ssh'), ...(IS_FULL_SWEEP && { spare: hosts.hosts.spare.getSettings('tls') }) });
+  fleet = new RemoteFleet({
+    attic: host.getSettings('ssh'),
+    ...(IS_FULL_SWEEP && { spare: hosts.hosts.spare.getSettings('tls') }),
+  });
   fleet.push({
     [`${PROJECT}/compose.yaml`]: stringify(COMPOSE),
     [`${PROJECT}/init/orders.sql`]: 'CREATE TABLE orders (id INT PRIMARY KEY);\n',
@@ -125,14 +138,24 @@ it('declares and backs up the databases without a restart or a failed query', as
     [`${PROJECT}/stack.yaml`]: declare('Stack', {
       node: 'attic',
       databases: { pg: 'postgres', maria: 'mariadb' },
-      backup: { dump: ['save'], restore: ['load'], quiesce: { store: 'none' }, volumes: { exclude: ['./store', 'media'] } },
+      backup: {
+        dump: ['save'],
+        restore: ['load'],
+        quiesce: { store: 'none' },
+        volumes: { exclude: ['./store', 'media'] },
+      },
     }),
   });
   await fleet.waitForReady(commit, STACK);
   const acknowledged = { pg: 0, maria: 0 };
   for (const server of SERVERS) {
     await shell(`${server}-client`, 'touch /tmp/write');
-    acknowledged[server] = (await fleet.waitFor(() => readLog(server), ({ length }) => length > 2)).length;
+    acknowledged[server] = (
+      await fleet.waitFor(
+        () => readLog(server),
+        ({ length }) => length > 2,
+      )
+    ).length;
   }
 
   const backup = await fleet.windlass('backup', STACK);
@@ -145,7 +168,10 @@ it('declares and backs up the databases without a restart or a failed query', as
   for (const server of SERVERS) {
     archived[server] = databases?.find(({ service }) => service === server)?.tables[0]?.rows ?? 0;
     expect(archived[server]).toBeGreaterThanOrEqual(acknowledged[server]);
-    await fleet.waitFor(() => readLog(server), ({ length }) => length > archived[server]);
+    await fleet.waitFor(
+      () => readLog(server),
+      ({ length }) => length > archived[server],
+    );
     await shell(`${server}-client`, 'rm /tmp/idle /tmp/write; until [ -e /tmp/idle ]; do sleep 0.1; done');
     const log = await readLog(server);
     expect(log).not.toContain('failed');

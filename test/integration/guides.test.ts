@@ -17,6 +17,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
+  [TRIAL, 'guides/back-up-a-database.md'],
   [TRIAL, 'guides/roll-back.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],

@@ -73,7 +73,9 @@ export function planDumpJobs<Item extends Storage>(
         help: "mount a volume for the dump in the job's service, and do not exclude it",
       };
     if (!restore) {
-      const lost = (started.length > 0 ? ofServers : storage).find((item) => item.status === 'excluded' || hasExcludedPaths(item));
+      const lost = (started.length > 0 ? ofServers : storage).find(
+        (item) => item.status === 'excluded' || hasExcludedPaths(item),
+      );
       if (!lost) return null;
       return {
         key: 'dump',

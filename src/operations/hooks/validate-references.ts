@@ -20,6 +20,14 @@ const cache = new WeakMap<
   { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
 
+/** Declares the phases in which a stack's own `dump` and `restore` jobs run, so that these are validated too. */
+function withBackupJobs(stack: LoadedStack): LoadedStack {
+  const { dump, restore } = stack.backup ?? {};
+  if (!dump && !restore) return stack;
+  const replays = [...(stack.hooks['post_restore'] ?? []), ...(restore ?? []).map((job) => ({ job }))];
+  return { ...stack, hooks: { pre_backup: [], ...stack.hooks, post_restore: replays } };
+}
+
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function validateHooks(
   deps: Dependencies,
@@ -27,13 +35,13 @@ export async function validateHooks(
   snapshot: FleetSnapshot,
   desired: Desired,
 ): Promise<readonly Diagnostic[]> {
-  if (Object.keys(stack.hooks).length === 0) return [];
+  if (Object.keys(withBackupJobs(stack).hooks).length === 0) return [];
   const applied = deps.store.applied(stack.name);
   const cached = cache.get(desired);
   const atMs = applied?.atMs ?? 0;
   if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
   const diagnostics = [
-    ...checkRenderedHooks(stack, snapshot.fleet.stacks),
+    ...checkRenderedHooks(withBackupJobs(stack), snapshot.fleet.stacks),
     ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })).filter(
       ({ severity }) => severity === 'error',
     ),
@@ -54,8 +62,9 @@ export async function validateHookReferences(
   deployed: { readonly applied: Applied | null } | null,
 ): Promise<readonly Diagnostic[]> {
   const applied = deployed?.applied ?? null;
-  const diagnostics = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
-    flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
+  const checked = withBackupJobs(stack);
+  const diagnostics = (Object.keys(checked.hooks) as HookPhase[]).flatMap((phase) =>
+    flattenActions(renderHooks(checked, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
       [
         ...validateAction(
           stack,

@@ -27,8 +27,8 @@ export class TableWatch {
     }
   }
 
-  /** Throws ROWS_DIFFER if a database has come up without its data. */
-  async compare(ctx: OperationContext, desired: Desired, signal: AbortSignal): Promise<void> {
+  /** Throws ROWS_DIFFER if a database has come up without its data. An upgrade has compared the rows of its new files. */
+  async compare(ctx: OperationContext, desired: Desired, isUpgrade: boolean, signal: AbortSignal): Promise<void> {
     for (const [database, before] of this.#before) {
       const server = await findServer(ctx, desired, database, signal);
       const counting = server?.waitUntilReady(READY_TIMEOUT_MS).then(() => server.countRows());
@@ -38,7 +38,7 @@ export class TableWatch {
           'REHEARSAL_INCONCLUSIVE',
           `cannot count the rows of database ${database.service} after the update`,
         );
-      const hasSameFiles = before.isMarked ? await this.#mark(server) : null;
+      const hasSameFiles = isUpgrade || (before.isMarked ? await this.#mark(server) : null);
       const { lost, isEmpty } = judgeUpdate(before.tables, after, hasSameFiles);
       this.lost.push(...lost.map((line) => `${database.service}: ${line}`));
       if (isEmpty)

@@ -144,7 +144,7 @@ export class Trial {
     for (const hook of this.#update.hooks) this.#run.addHook(hook);
     this.#step = this.#update.failure?.step ?? 'tables';
     if (this.#update.failure) throw this.#update.failure.fault;
-    await this.#tables.compare(isolated, desired, signal);
+    await this.#tables.compare(isolated, desired, this.#update.downtimeMs !== undefined, signal);
     this.#step = 'test';
     await testCopy(isolated, this.#copy, this.#options, this.#run.addHook);
   }

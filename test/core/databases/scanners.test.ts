@@ -45,7 +45,8 @@ describe.each([
   const dump = Buffer.from(`${text}${DUMP_END}\n`);
   function scan(bytes: Buffer, chunkBytes: number) {
     const scanner = RECIPES[kind].createScanner();
-    for (let offset = 0; offset < bytes.length; offset += chunkBytes) scanner.push(bytes.subarray(offset, offset + chunkBytes));
+    for (let offset = 0; offset < bytes.length; offset += chunkBytes)
+      scanner.push(bytes.subarray(offset, offset + chunkBytes));
     return scanner.finish();
   }
 

@@ -35,7 +35,10 @@ async function deployShop(settings: object, dataSource = 'data') {
   const job = declare('Job', { service: 'db', script: 'true' });
   sim.source.push({
     'shop/compose.yaml': stringify({
-      services: { db: { image, volumes: [`${dataSource}:${DIRECTORY}`, 'dump:/dump'] }, web: { image, volumes: ['media:/media'] } },
+      services: {
+        db: { image, volumes: [`${dataSource}:${DIRECTORY}`, 'dump:/dump'] },
+        web: { image, volumes: ['media:/media'] },
+      },
       volumes: { data: {}, dump: {}, media: {} },
     }),
     'shop/stack.yaml': declare('Stack', settings),
@@ -47,17 +50,24 @@ async function deployShop(settings: object, dataSource = 'data') {
   const exec: ContainerEngine['exec'] = async (_, { command: [, , script = ''], stdout }) => {
     const runs = (name: keyof typeof POSTGRES.scripts): boolean => script.includes(POSTGRES.scripts[name]);
     if (runs('dump')) stdout?.write(Buffer.from(server.dump));
-    else stdout?.write(Buffer.from(`${runs('inspect') ? server.inspect : runs('tables') ? `${ORDERS} ${ORDERS} 0\n` : ''}.`));
+    else
+      stdout?.write(
+        Buffer.from(`${runs('inspect') ? server.inspect : runs('tables') ? `${ORDERS} ${ORDERS} 0\n` : ''}.`),
+      );
     return { exitCode: runs('dump') ? server.exitCode : 0, timedOut: false };
   };
-  const backend = { ...sim.deps.archives!, files: { ...archivedFiles, compress: (plain: AsyncIterable<Uint8Array>) => plain } };
+  const backend = {
+    ...sim.deps.archives!,
+    files: { ...archivedFiles, compress: (plain: AsyncIterable<Uint8Array>) => plain },
+  };
   const ctx = new OperationContext({ ...sim.deps, engine: { ...sim.deps.engine, exec }, archives: backend });
   const note = vi.fn();
   return {
     server,
     note,
     stopServer: () => sim.run(sim.deps.engine.stop(sim.world.container('shop-db-1').id, QUIET_CALL.signal)),
-    validate: async () => (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result.diagnostics,
+    validate: async () =>
+      (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result.diagnostics,
     async backUp(options: Partial<BackupOptions> = {}) {
       const result = await sim.run(backup(ctx, 'shop', { signal: QUIET_CALL.signal, note, ...options }));
       return { ...result, manifest: (await readArchive(backend, result.archive)).manifest };
@@ -99,7 +109,9 @@ it.each([
   ['a database on an excluded volume', { ...DATABASES, backup: { volumes: { exclude: ['data'] } } }],
 ])('refuses %s, but still takes a safety archive', async (_, settings) => {
   const shop = await deployShop(settings);
-  expect(await shop.validate()).toMatchObject([{ severity: 'error', place: { file: 'shop/stack.yaml' } }]);
+  expect(await shop.validate()).toMatchObject([
+    { severity: 'error', code: 'SPEC_INVALID', place: { file: 'shop/stack.yaml' } },
+  ]);
   await expect(shop.backUp()).rejects.toMatchObject({ code: 'DUMP_FAILED' });
   expect((await shop.backUp(SAFETY)).manifest.boot.kind).toBe('single');
 });
@@ -121,7 +133,10 @@ describe('a declared database', () => {
   ])('fails the backup if its dump %s, while a safety archive takes its stopped files', async (_, failure) => {
     const shop = await deployShop(DATABASES);
     Object.assign(shop.server, failure);
-    await expect(shop.backUp()).rejects.toMatchObject({ code: 'DUMP_FAILED', message: expect.not.stringContaining('orders') });
+    await expect(shop.backUp()).rejects.toMatchObject({
+      code: 'DUMP_FAILED',
+      message: expect.not.stringContaining('orders'),
+    });
     const { manifest } = await shop.backUp(SAFETY);
     expect(manifest.databases).toBeUndefined();
     expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'stop' });
@@ -142,7 +157,11 @@ describe('a declared database', () => {
     await shop.stopServer();
     const stopped = await shop.backUp();
     expect(stopped.manifest.payloads[0]).not.toHaveProperty('rebuilt');
-    const history = [dumped, stopped, dumped].map(({ manifest }, index) => ({ ...manifest, id: `${index}`, madeAtMs: index }));
+    const history = [dumped, stopped, dumped].map(({ manifest }, index) => ({
+      ...manifest,
+      id: `${index}`,
+      madeAtMs: index,
+    }));
     expect(findLastBeforeLoss(history).size).toBe(0);
   });
 

@@ -1,5 +1,7 @@
 // Reads one place where a stack is declared: a Stack document, a Compose project, or both.
+
 import type { Diagnostic, Place } from '../diagnostic.ts';
+import { hasDumpJobs } from '../kinds/backup.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { dirname, join, resolvePath } from '../repository-path.ts';
 import type { Reading } from './batch-reads.ts';
@@ -81,7 +83,9 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
     ? guessYamlPaths(document?.text ?? '').flatMap((path) => resolvePath(base, path) ?? [])
     : [];
   const jobFolders =
-    spec?.hooks && project ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])] : [];
+    (spec?.hooks || hasDumpJobs(spec?.backup ?? null)) && project
+      ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])]
+      : [];
   const projectName = explicitName ?? project?.name ?? defaultName;
   return [
     {
