@@ -1,4 +1,5 @@
 // Reads the settings of a container and of its image, in the terms of a Compose file, and the files copied into it.
+import { describeHealthcheck } from '../../core/takeover/running-service.ts';
 import { type ContainerSettings, parseVariables, type RunningSettings } from '../../core/takeover/settings.ts';
 import type { ApiClient } from './api/client.ts';
 import { unpackTar } from './helper/tar-format.ts';
@@ -15,7 +16,8 @@ interface ApiConfig {
   readonly User?: string;
   readonly WorkingDir?: string;
   readonly Hostname?: string;
-  readonly Healthcheck?: { readonly Test?: List } | null;
+  readonly Healthcheck?: { readonly Test?: List; readonly [field: string]: unknown } | null;
+  readonly [field: string]: unknown;
 }
 
 interface ApiEndpoint {
@@ -35,11 +37,16 @@ interface ApiSettings {
     readonly CapAdd?: List;
     readonly CapDrop?: List;
     readonly GroupAdd?: List;
-    readonly Devices?: readonly { readonly PathOnHost: string }[] | null;
+    readonly Devices?: readonly { readonly PathOnHost: string; readonly PathInContainer?: string }[] | null;
     readonly DeviceRequests?: readonly unknown[] | null;
     readonly Sysctls?: Readonly<Record<string, string>> | null;
     readonly Privileged?: boolean;
     readonly ReadonlyRootfs?: boolean;
+    readonly RestartPolicy?: { readonly Name?: string; readonly MaximumRetryCount?: number };
+    readonly LogConfig?: { readonly Type?: string; readonly Config?: unknown };
+    readonly Tmpfs?: Readonly<Record<string, string>> | null;
+    readonly Ulimits?: readonly { readonly Name: string; readonly Soft: number; readonly Hard: number }[] | null;
+    readonly [field: string]: unknown;
   };
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, ApiEndpoint | null>> | null };
 }
@@ -85,7 +92,51 @@ export async function readSettings(client: ApiClient, id: string, signal?: Abort
     privileged: host.Privileged,
     read_only: host.ReadonlyRootfs,
   };
-  return { container, image: toSettings(await readImageConfig(client, [api.Image, config.Image ?? ''], signal)) };
+  return {
+    container,
+    others: listOtherSettings(api),
+    image: toSettings(await readImageConfig(client, [api.Image, config.Image ?? ''], signal)),
+  };
+}
+
+function listOtherSettings({ Config: config, HostConfig: host }: ApiSettings): NonNullable<RunningSettings['others']> {
+  const cpus = Number(host.NanoCpus) / 1e9;
+  const ulimits = (host.Ulimits ?? []).flatMap(({ Name, Soft, Hard }) => [
+    [Name, Soft],
+    [`${Name}.soft`, Soft],
+    [`${Name}.hard`, Hard],
+  ]);
+  return {
+    ...describeHealthcheck(config.Healthcheck),
+    domainname: config.Domainname,
+    mac_address: config.MacAddress,
+    stop_signal: config.StopSignal,
+    stop_grace_period: Number(config.StopTimeout) * 1e9,
+    tty: config.Tty,
+    stdin_open: config.OpenStdin,
+    init: host.Init,
+    restart: [host.RestartPolicy?.Name, host.RestartPolicy?.MaximumRetryCount].filter(Boolean).join(':'),
+    // The engine knows another service only by the ID of its container.
+    network_mode: host.NetworkMode?.startsWith('container:') ? undefined : host.NetworkMode,
+    runtime: host.Runtime,
+    dns_search: host.DnsSearch,
+    dns_opt: host.DnsOptions,
+    security_opt: host.SecurityOpt,
+    devices: host.Devices?.map(({ PathOnHost, PathInContainer }) => `${PathOnHost}:${PathInContainer}`),
+    tmpfs: Object.entries(host.Tmpfs ?? {}).map((entry) => entry.filter(Boolean).join(':')),
+    ulimits: Object.fromEntries(ulimits),
+    logging: { driver: host.LogConfig?.Type, options: host.LogConfig?.Config },
+    cpus,
+    cpuset: host.CpusetCpus,
+    cpu_shares: host.CpuShares,
+    pids_limit: host.PidsLimit,
+    shm_size: host.ShmSize,
+    mem_limit: host.Memory,
+    memswap_limit: host.MemorySwap,
+    mem_reservation: host.MemoryReservation,
+    'deploy.resources.limits': { cpus, memory: host.Memory, pids: host.PidsLimit },
+    'deploy.resources.reservations.memory': host.MemoryReservation,
+  };
 }
 
 /** The containerd store drops an image when its tag moves. The tag's new image is then the closest that is left. */

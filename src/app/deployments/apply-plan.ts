@@ -75,7 +75,7 @@ export async function applyPlan(
     outcome = await deployUnblocked({
       ...baseDeployOptions(ctx, view),
       ...options,
-      stacks: work,
+      stacks: view.acceptsLoss ? work.map((planned) => ({ ...planned, acceptsLoss: true })) : work,
       outgoing,
     });
     for (const [name, fault] of outcome.failures) failures.set(name, fault);

@@ -45,6 +45,8 @@ export interface PlanView extends SelectedWork {
   readonly unknown: readonly string[];
   /** The stacks that git suspends and that were never deployed, unless they were named. Their errors fail nothing. */
   readonly dormant: readonly string[];
+  /** The plan was made with `acceptsLoss` for its named stacks. */
+  readonly acceptsLoss: boolean;
   readonly layers: readonly (readonly string[])[];
   /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
@@ -150,6 +152,7 @@ export async function createPlan(
       stacks.length > 0
         ? []
         : declared.filter((name) => isSelected(name) && findDormantHold(ctx.deps, snapshot.fleet, name)).sort(),
+    acceptsLoss: acceptsLoss && stacks.length > 0,
     hooks,
     lostHooks: uninstallHooks.lost,
     rejection,

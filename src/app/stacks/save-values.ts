@@ -1,4 +1,5 @@
 // Saves the values that only a stack's running containers have, to the overlay or the vault. No result holds a value.
+
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { formatEnvFile } from '../../core/render/interpolation.ts';
@@ -7,6 +8,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { rememberOverlayIfSafe } from '../../operations/overlay/setting.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
+import { EDITED_INPUT_HELP } from '../../operations/takeover/edited-inputs.ts';
 import { findMissingValues } from '../../operations/takeover/find-missing-values.ts';
 import type { Scope } from '../../ports/vault.ts';
 import type { StackInput } from '../call.ts';
@@ -85,6 +87,10 @@ export async function saveValues(
     if (reason === null) await saveToOverlay(path, values, isRaw);
     else skipped.push({ name: path, reason: `an env file can be saved only to the overlay, but ${reason}` });
   }
+  for (const path of missing.editedFiles)
+    skipped.push({ name: path, reason: `git tracks it, and it was edited on the host; ${EDITED_INPUT_HELP}` });
+  for (const variable of missing.open)
+    skipped.push({ name: variable, reason: 'the containers do not show its value; set it in `vars` or the .env' });
   return { stack: name, saved, vars, skipped };
 }
 

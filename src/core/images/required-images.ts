@@ -21,11 +21,19 @@ const getsNewContainer = ({ changes }: StackDiff, name: string): boolean =>
 
 /**
  * The containerd store deletes an image when a build takes its tag, even while containers run it. A service that needs
- * a new container must then be built again. Returns null if there is no such service.
+ * a new container must then be built again. A pull does the same, which the review of a takeover reports as a loss.
+ * Returns null if there is no such service.
  */
-export function unpinLostBuilds(images: ImageSelection, diff: StackDiff, index: ObservedIndex): ImageSelection | null {
+export function unpinLostBuilds(
+  images: ImageSelection,
+  diff: StackDiff,
+  index: ObservedIndex,
+  isTakeover = false,
+): ImageSelection | null {
   const isLost = ([service, pin]: readonly [string, ImagePin]): boolean =>
-    pin.build !== undefined && !findPinnedImage(index, pin) && getsNewContainer(diff, service);
+    (pin.build !== undefined || (pin.adoptedTagId !== undefined && isTakeover)) &&
+    !findPinnedImage(index, pin) &&
+    getsNewContainer(diff, service);
   if (!Object.entries(images.pins).some(isLost)) return null;
   const omitLost = (pins: ImagePins): ImagePins =>
     Object.fromEntries(Object.entries(pins).filter((pin) => !isLost(pin)));

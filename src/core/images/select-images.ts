@@ -1,12 +1,14 @@
 // Decides which image each service should run. A service keeps its deployed image until something asks for another.
+
 import { listProjectContainers } from '../diff/containers.ts';
 import { diffFields } from '../diff/fields.ts';
 import { findChangedMounts } from '../diff/mounts.ts';
-import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
-import type { Applied, Attempt } from '../state/applied.ts';
-import type { Desired, DesiredService } from '../state/desired.ts';
+import { findObservedImage } from '../diff/observed-index.ts';
+import type { Attempt } from '../state/applied.ts';
+import type { DesiredService } from '../state/desired.ts';
 import type { ImagePin, ImagePins, ImageSelection, RegistryUpdate } from '../state/image-pin.ts';
 import { LABELS } from '../state/labels.ts';
+import { findAdoptedImage, type TakeoverInput } from './adopted-images.ts';
 import { type ArchivedImages, pinArchivedImage } from './archived-images.ts';
 import { createPin, findBuildDigest, findPinnedImage, isSameReference, readAppliedImages } from './pins.ts';
 
@@ -25,10 +27,7 @@ export interface ImageOptions {
   readonly reusesBuilds?: boolean;
 }
 
-export interface ImageInput extends ImageOptions {
-  readonly desired: Desired;
-  readonly index: ObservedIndex;
-  readonly applied: Applied | null;
+export interface ImageInput extends ImageOptions, TakeoverInput {
   readonly attempt: Attempt | null;
   /** By service. Empty unless the stack opted in. */
   readonly registry: Readonly<Record<string, RegistryUpdate>>;
@@ -51,7 +50,7 @@ export function selectImages(input: ImageInput): ImageSelection {
         ? target
         : current
           ? selectSuccessor(input, service, current)
-          : findEarlierBuild(input, service));
+          : (findAdoptedImage(input, service) ?? findEarlierBuild(input, service)));
     if (!pin) continue;
     pins[service.name] = pin;
     if (current && pin.id !== current.id) updates[service.name] = pin;
@@ -98,7 +97,7 @@ function findMovedTag(input: ImageInput, service: DesiredService, current: Image
   const { index, desired, rejected } = input;
   const image = findObservedImage(index, service.image);
   if (!image || image === findPinnedImage(index, current) || image.id === current.id) return undefined;
-  if (image.id === current.staleTagId || rejected.includes(image.id)) return undefined;
+  if ([current.staleTagId, current.adoptedTagId, ...rejected].includes(image.id)) return undefined;
   // After a failed deploy or a rollback, the tag of a built image points to the build of another revision.
   if (current.build !== undefined && image.labels[LABELS.build] !== current.build) return undefined;
   return createPin(desired, service, image.id, index);

@@ -10,6 +10,8 @@ export interface ImagePin {
   readonly digest: string | null;
   /** What the local tag pointed to when the registry had this image. That image is older, so it is not an update. */
   readonly staleTagId?: string;
+  /** Set if a takeover found this image running: what the tag pointed to then. Nobody asked for that image, so it is not an update. */
+  readonly adoptedTagId?: string;
 }
 
 /** By service. */

@@ -10,6 +10,8 @@ export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | '
 
 /** The fields that need an inspect call. They are read once per container and again after each event about it. */
 export interface ContainerDetail {
+  /** The name that it was created with. Once that tag has moved, the engine's list shows the image's ID instead. */
+  readonly imageName?: string;
   readonly resources: Resources;
   /** The container's aliases, by network name. */
   readonly aliases: Readonly<Record<string, readonly string[]>>;

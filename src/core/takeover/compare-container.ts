@@ -3,9 +3,11 @@
 import { resolve } from 'node:path';
 import { type ComposeProject, listMounts, listServiceFiles } from '../compose/project.ts';
 import type { FieldChange } from '../diff/change.ts';
+import { isSameReference } from '../images/pins.ts';
 import { isPlainSetting } from '../render/secrets/private-values.ts';
 import { displayField, HIDDEN } from '../render/secrets/secret-values.ts';
 import type { DesiredService, Resources } from '../state/desired.ts';
+import { formatImage } from '../state/image-pin.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { flattenSettings, ITEM_SEPARATOR, type RunningSettings, readServiceSettings } from './settings.ts';
 
@@ -19,14 +21,16 @@ export interface Difference {
 export interface Successor {
   readonly project: ComposeProject;
   readonly service: DesiredService;
-  /** The service's image, under whatever name, is the one that the container runs. */
-  readonly hasSameImage: boolean;
+  /** The ID of the image that it gets, if that is known before the deploy. */
+  readonly imageId: string | undefined;
+  /** Its image is compared after the build. */
+  readonly isBuilt: boolean;
 }
 
 export function compareContainer(
   container: ObservedContainer,
   running: RunningSettings,
-  { project, service, hasSameImage }: Successor,
+  { project, service, imageId, isBuilt }: Successor,
 ): Difference[] {
   const wanted = readServiceSettings(project, service.name);
   const [before, defaults, after] = [running.container, running.image, wanted].map(flattenSettings) as [
@@ -36,8 +40,12 @@ export function compareContainer(
   ];
   // A new entrypoint discards the image's command.
   if (wanted.entrypoint) defaults.delete('command');
-  if (hasSameImage || service.build || isSameImageName(before.get('image') ?? '', service.image))
+  const imageName = before.get('image') ?? '';
+  // Windlass names an image by its ID once its tag has moved.
+  if (imageId === container.imageId || isBuilt || imageName.startsWith('sha256:'))
     for (const fields of [before, after]) fields.delete('image');
+  else if (isSameReference(imageName, service.image))
+    before.set('image', `${imageName} (${formatImage({ id: container.imageId, digest: null })})`);
   before.set('container_name', container.name);
   after.set('container_name', service.containerName ?? `${container.project}-${service.name}-${container.number}`);
   // Every container can be reached by these names.
@@ -59,13 +67,6 @@ export function compareContainer(
     differences.push({ field, loss: isLost ? (item === undefined ? path : `${path} ${field.before}`) : null });
   }
   return differences;
-}
-
-/** Windlass names an image by its ID once its tag has moved. */
-function isSameImageName(running: string, wanted: string): boolean {
-  const normalize = (name: string): string =>
-    name.replace(/^(?:docker\.io\/)?(?:library\/)?/, '').replace(/:latest$/, '');
-  return running.startsWith('sha256:') || normalize(running) === normalize(wanted);
 }
 
 function addResources(fields: Map<string, string>, { restart, memoryBytes, nanoCpus }: Resources): void {

@@ -1,6 +1,8 @@
 // Works out the values that a project's variables had, by matching its Compose files against the running containers.
+
 import { findUnset, interpolate, type Lookup, markUnset, splitAtUnset, withoutUnset } from '../render/interpolation.ts';
 import { encodeToken, replaceTokens } from '../render/secrets/token.ts';
+import { listLeaves } from './written-values.ts';
 
 export interface Template {
   /** As written in a Compose file. */
@@ -8,6 +10,8 @@ export interface Template {
   readonly lookup: Lookup;
   /** What it may have become in the container. */
   readonly candidates: readonly string[];
+  /** Set if the engine does not keep the spelling. Such a template never overrules a variable that has a value. */
+  readonly normalize?: (text: string) => string;
 }
 
 /** A noncharacter that keeps an unknown variable from being replaced with its default. */
@@ -28,10 +32,19 @@ export function inferValues(templates: readonly Template[], secrets: ReadonlyMap
       .map((part, index) => (index % 2 === 0 ? part : (found.get(part) ?? markUnset(part))))
       .join('');
   };
+  const { exact = [], normalized = [] } = Object.groupBy(templates, ({ normalize }) =>
+    normalize ? 'normalized' : 'exact',
+  );
   // A variable that has a value is suspected last. Each round is repeated, because one value can settle another.
   for (const suspectsAll of [false, false, true, true])
-    for (const template of templates) {
-      if (template.candidates.includes(withoutUnset(expand(template, () => false)))) continue;
+    for (const template of suspectsAll ? exact : [...exact, ...normalized]) {
+      if (
+        isExplained(
+          template,
+          expand(template, () => false),
+        )
+      )
+        continue;
       const pattern = expand(
         template,
         (name) => !BUILT_IN.has(name) && (suspectsAll || template.lookup(name) === undefined),
@@ -45,6 +58,28 @@ export function inferValues(templates: readonly Template[], secrets: ReadonlyMap
       }
     }
   return found;
+}
+
+const isExplained = ({ candidates, normalize = String }: Template, traced: string): boolean =>
+  candidates.includes(normalize(withoutUnset(traced)));
+
+/** Lists the variables that `parts` still need: they have no value and no default, and no template shows that they were empty. */
+export function listOpenVariables(
+  parts: readonly { readonly fields: unknown; readonly lookup: Lookup }[],
+  templates: readonly Template[],
+  found: ReadonlyMap<string, string>,
+): readonly string[] {
+  const trace = (text: string, lookup: Lookup): string => interpolate(text, (name) => found.get(name) ?? lookup(name));
+  const open = new Set(
+    parts.flatMap(({ fields, lookup }) =>
+      [...listLeaves(fields).values()].flat().flatMap((text) => findUnset(trace(text, lookup))),
+    ),
+  );
+  for (const template of templates) {
+    const traced = trace(template.text, template.lookup);
+    if (isExplained(template, traced)) for (const name of findUnset(traced)) open.delete(name);
+  }
+  return [...open].sort();
 }
 
 /** `parts` are literal texts with the names between them. Null unless there is exactly one way to split the text. */

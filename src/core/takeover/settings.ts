@@ -48,6 +48,8 @@ export interface RunningSettings {
   readonly container: ContainerSettings;
   /** What the container has from its image, unless it overrides it. */
   readonly image: ContainerSettings;
+  /** The settings that only show the values of variables, by their path in a Compose service. Sizes are in bytes, and times in nanoseconds. */
+  readonly others?: Readonly<Record<string, unknown>>;
 }
 
 export function readServiceSettings(project: ComposeProject, name: string): ContainerSettings {

@@ -27,6 +27,7 @@ export function selectStackImages(
     desired,
     index,
     applied: store.applied(stack.name),
+    installing: state.stack.installing.get(stack.name),
     attempt: store.attempt(stack.name),
     registry: (takesFindings && state.stack.imageChecks.get(stack.name)?.updates) || {},
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],

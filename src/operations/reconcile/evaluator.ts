@@ -370,7 +370,7 @@ export class StackEvaluator {
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };
     const comparison = this.#node.runtime(stack.runtime).compare(input);
-    const rebuilding = unpinLostBuilds(images, comparison.diff, index);
+    const rebuilding = unpinLostBuilds(images, comparison.diff, index, applied === null && !attempt?.touched);
     if (rebuilding) return this.#compare(stack, snapshot, resolved, rebuilding, index);
     const evaluated: EvaluatedStack = {
       kind: 'evaluated',

@@ -36,6 +36,8 @@ export interface EvaluatedStack {
   readonly storageUpdate?: StorageUpdate | undefined;
   /** The data that the deploy may leave whatever the stack's setting says: any for `--without-data`. */
   readonly allowedLoss?: 'on-disk' | 'any' | undefined;
+  /** The operator lets a takeover replace a built image with one that differs. */
+  readonly acceptsLoss?: boolean;
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
   readonly rolledBackFrom: { readonly revision: string; readonly reason: string } | null;
 }

@@ -1,11 +1,16 @@
 // Refuses a deploy that would lose settings of the running containers, and says how to keep them.
+
 import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { renderDeclaration } from '../resolve/declaration.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { stageInputs } from '../resolve/inputs/stage-inputs.ts';
+import { Resolution } from '../resolve/resolution.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { EDITED_INPUT_HELP, listEditedInputs } from './edited-inputs.ts';
 import { listLostFiles } from './review-takeover.ts';
 
 const MAX_LOSSES_SHOWN = 10;
@@ -16,16 +21,29 @@ export async function checkLosses(deps: Dependencies, evaluated: EvaluatedStack)
   const { losses = [] } = diff;
   if (losses.length === 0) return null;
   const more = losses.length > MAX_LOSSES_SHOWN ? ` and ${losses.length - MAX_LOSSES_SHOWN} more` : '';
+  // Whatever fails here must not hide the refusal.
+  const edited = await findEditedInputs(deps, evaluated).catch(() => []);
+  const cause = edited.length > 0 ? `; its checkout has uncommitted edits in ${edited.join(', ')}` : '';
   const cures = [
+    ...(edited.length > 0 ? [EDITED_INPUT_HELP] : []),
     ...(await suggestSources(deps, evaluated)),
     `to keep missing variables, run \`windlass stack save-values ${name}\`, or declare them in \`vars\` and with \`windlass vault set KEY\``,
     `to go ahead, run \`windlass apply ${name} --accept-loss\``,
   ];
   return new Fault(
     'DATA_NOT_ADOPTED',
-    `${name} runs with settings that it would lose: ${losses.slice(0, MAX_LOSSES_SHOWN).join(', ')}${more}`,
+    `${name} runs with settings that it would lose: ${losses.slice(0, MAX_LOSSES_SHOWN).join(', ')}${more}${cause}`,
     { data: { stack: name, cure: cures.join('; ') } },
   );
+}
+
+async function findEditedInputs(
+  deps: Dependencies,
+  { stack, snapshot, index }: EvaluatedStack,
+): Promise<readonly string[]> {
+  const resolution = new Resolution(deps, { stack, snapshot, variant: {}, secretUse: 'closed', signal: undefined });
+  await stageInputs(resolution, renderDeclaration(stack, snapshot));
+  return listEditedInputs(resolution, index);
 }
 
 /** Names the files from which the containers were made, where the stack does not use them. */

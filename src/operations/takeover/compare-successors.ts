@@ -1,8 +1,10 @@
 // Compares the containers or Swarm services that a deploy would replace or remove with what would run instead.
+
 import { relative } from 'node:path';
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { findBuildDigest } from '../../core/images/pins.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import {
@@ -33,6 +35,8 @@ export async function compareSuccessor(
 ): Promise<ComparedChange> {
   const { service, name, cause, repair } = change;
   if (cause === 'service-removed') return { change, losses: [`the service ${service}`] };
+  // Only Windlass reads this setting, so it was written to switch the service off.
+  if (evaluated.stack.replicas[service] === 0) return { change, losses: [] };
   const inService = (losses: readonly string[]): string[] => losses.map((loss) => `${loss} of ${service}`);
   const { desired } = evaluated.resolved;
   if (desired.swarm) {
@@ -66,7 +70,8 @@ async function listDifferences(
   const successor = {
     project: await resolved.project(),
     service,
-    hasSameImage: findObservedImage(index, service.image)?.id === container.imageId,
+    imageId: (evaluated.images.pins[service.name] ?? findObservedImage(index, service.image))?.id,
+    isBuilt: findBuildDigest(resolved.desired, service) !== undefined,
   };
   const differences = compareContainer(container, await deps.engine.readSettings(container.id), successor);
   const tree = getTreeDir(deps.settings.stateDir, evaluated.name);

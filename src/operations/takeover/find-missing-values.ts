@@ -1,22 +1,18 @@
 // Reads from a stack's running containers the values that Windlass has no source for. Compose is not run, so this also
 // works for a stack that cannot be resolved without them.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
-import { isWithin } from '../../core/paths.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { encodeToken } from '../../core/render/secrets/token.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
-import { inferValues } from '../../core/takeover/infer-values.ts';
-import {
-  describeSwarmService,
-  listFileUses,
-  listTemplates,
-  type RunningService,
-  toVariables,
-} from '../../core/takeover/templates.ts';
+import { inferValues, listOpenVariables } from '../../core/takeover/infer-values.ts';
+import { listResourceTemplates } from '../../core/takeover/resource-templates.ts';
+import { describeContainer, describeSwarmService, type RunningService } from '../../core/takeover/running-service.ts';
+import { listFileUses, listTemplates, toVariables } from '../../core/takeover/templates.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { requireOverlay } from '../overlay/setting.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
@@ -24,6 +20,7 @@ import { stageInputs } from '../resolve/inputs/stage-inputs.ts';
 import { Resolution } from '../resolve/resolution.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { listEditedInputs } from './edited-inputs.ts';
 
 export interface MissingEnvFile {
   readonly isRaw: boolean;
@@ -38,6 +35,10 @@ export interface MissingValues {
   readonly secrets: ReadonlyMap<SecretRef, string>;
   /** By repository path, or by absolute path. */
   readonly envFiles: ReadonlyMap<string, MissingEnvFile>;
+  /** The variables without a value or a default, which the containers do not determine. */
+  readonly open: readonly string[];
+  /** The tracked files that were edited in the old checkout. */
+  readonly editedFiles: readonly string[];
 }
 
 interface Workload {
@@ -61,7 +62,7 @@ export async function findMissingValues(
   await requireOverlay(deps);
   const declaration = renderDeclaration(stack, snapshot);
   const resolution = new Resolution(deps, { stack, snapshot, variant: {}, secretUse: 'closed', signal: undefined });
-  const { services, serviceEnvFiles, fileDefinitions } = await stageInputs(resolution, declaration);
+  const { services, serviceEnvFiles, definitions } = await stageInputs(resolution, declaration);
 
   const opened = new Map<string, string>();
   for (const secret of declaration.secrets) {
@@ -73,14 +74,18 @@ export async function findMissingValues(
   const templates = workloads.flatMap(({ service, running }) => listTemplates(services.get(service) ?? [], running));
   for (const { service, containerId } of workloads)
     for (const { kind, source, path } of (services.get(service) ?? []).flatMap(({ fields }) => listFileUses(fields))) {
-      const definition = fileDefinitions.get(`${kind}s.${source}`);
+      const definition = definitions.get(`${kind}s.${source}`);
       const { content, environment: variable } = definition?.fields ?? {};
       const text = typeof variable === 'string' ? `\${${variable}}` : content;
       if (!definition || typeof text !== 'string' || containerId === undefined) continue;
       const running = await deps.engine.readFile(containerId, path);
       if (running) templates.push({ text, lookup: definition.lookup, candidates: [running] });
     }
+  for (const { service, running } of workloads)
+    templates.push(...listResourceTemplates(services.get(service) ?? [], definitions, running, index.observed));
   const variables = inferValues(templates, opened);
+  const parts = [...workloads.flatMap(({ service }) => services.get(service) ?? []), ...definitions.values()];
+  const open = listOpenVariables(parts, templates, variables);
   const secrets = new Map<SecretRef, string>();
   for (const secret of declaration.secrets) {
     const value = variables.get(encodeToken(secret.ref));
@@ -106,7 +111,10 @@ export async function findMissingValues(
       envFiles.set(reference.path, { isRaw, values: new Map(values) });
     }
   }
-  return { variables, secrets, envFiles };
+  // The values of a .env have been found above. No variable can replace those of a service's env file.
+  const serviceFiles = [...serviceEnvFiles.values()].flat().map(({ reference }) => reference.path);
+  const editedFiles = (await listEditedInputs(resolution, index)).filter((path) => serviceFiles.includes(path));
+  return { variables, secrets, envFiles, open, editedFiles };
 }
 
 async function readWorkloads({ engine }: Dependencies, stack: LoadedStack, index: ObservedIndex): Promise<Workload[]> {
@@ -120,16 +128,17 @@ async function readWorkloads({ engine }: Dependencies, stack: LoadedStack, index
       running: describeSwarmService(service.Spec),
       imageVariables: {},
     }));
-  const workloads = listProjectContainers(index, project).map(async ({ id, name, service, mounts, workingDir }) => {
-    const { container, image } = await engine.readSettings(id);
-    const binds = mounts
-      .filter(({ kind, source }) => kind === 'bind' && !isWithin(source, workingDir))
-      .map(({ source, destination }) => ({ source, target: destination }));
+  const workloads = listProjectContainers(index, project).map(async (container, _, all) => {
+    const settings = await engine.readSettings(container.id);
     return {
-      service,
-      containerId: id,
-      running: { ...container, container_name: name, binds },
-      imageVariables: image.environment ?? {},
+      service: container.service,
+      containerId: container.id,
+      running: describeContainer(
+        container,
+        settings,
+        all.filter(({ service }) => service === container.service).length,
+      ),
+      imageVariables: settings.image.environment ?? {},
     };
   });
   return Promise.all(workloads);

@@ -1,5 +1,6 @@
 // Finds what a deploy would lose of containers whose definition Windlass does not know: those of another tool, its own
 // after the state was lost, and those that were made from host files which are gone.
+
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreCodes } from '../../core/fault.ts';
@@ -8,6 +9,7 @@ import { OWNER_LABEL } from '../../core/swarm/spec-fields.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { addImageWarnings } from './compare-images.ts';
 import { compareSuccessor } from './compare-successors.ts';
 
 /** Evaluates the same stack against the same observation at another commit. Null if it cannot be deployed from there. */
@@ -34,7 +36,8 @@ export class TakeoverReviewer {
   }
 
   /** Adds the differing fields and the losses to the diff. It makes no call unless unknown containers would change. */
-  async review(evaluated: EvaluatedStack, evaluateAt: EvaluateAt): Promise<EvaluatedStack> {
+  async review(planned: EvaluatedStack, evaluateAt: EvaluateAt): Promise<EvaluatedStack> {
+    const evaluated = addImageWarnings(planned);
     const { diff } = evaluated;
     const unknown = this.#findUnknown(evaluated);
     if (unknown.size === 0) return evaluated;

@@ -1,7 +1,12 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { createPlan } from '../../../src/app/deployments/plan.ts';
+import { saveValues } from '../../../src/app/stacks/save-values.ts';
+import { Fault } from '../../../src/core/fault.ts';
 import { listSwarmLosses } from '../../../src/core/takeover/swarm-losses.ts';
+import { buildSimImage } from '../../sim/docker/images.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -89,6 +94,97 @@ describe('a project of another tool', () => {
       { path: 'environment.TZ', before: 'Europe/Berlin', after: 'UTC' },
     ];
     expect(await sim.evaluate()).toMatchObject([{ evaluated: { diff: { changes: [{ fields }] } } }]);
+  });
+});
+
+it('names a tracked env file that was edited in the checkout', async () => {
+  await start({ web: { environment: { TOKEN: 'real' } } });
+  writeFileSync(join(checkout, 'shop/web.env'), 'TOKEN=real');
+  sim.source.push({ 'shop/web.env': 'TOKEN=fill-me-in' });
+  push({ web: { env_file: 'web.env' } });
+  expect(await sim.evaluate()).toMatchObject([{ fault: { message: expect.stringContaining('shop/web.env') } }]);
+  expect((await sim.run(saveValues(sim.ctx, { stack: 'shop' }))).skipped).toMatchObject([{ name: 'shop/web.env' }]);
+});
+
+it('counts a service that stack.yaml switches off as no loss', async () => {
+  await start({ web: {}, updater: {} });
+  sim.source.push({
+    'shop/stack.yaml': '{ apiVersion: windlass/v1, kind: Stack, adopt: true, replicas: { updater: 0 } }',
+  });
+  expect(await listLosses()).toBeUndefined();
+});
+
+describe('the images of a takeover', () => {
+  const readImage = (service = 'web'): string => sim.world.container(`shop-${service}-1`).spec.imageId;
+  async function apply(acceptsLoss = false): Promise<string | undefined> {
+    const view = await sim.run(createPlan(sim.ctx, ['shop'], { acceptsLoss }));
+    expect(view.evaluations).toMatchObject([{ kind: 'evaluated' }]);
+    return (await sim.run(applyPlan(sim.ctx, view, { trigger: 'cli', prune: false }))).failures.get('shop')?.code;
+  }
+
+  it.each([{}, { labels: { a: 'b' }, pull_policy: 'always' }])(
+    'stay until their tag moves again, with %j',
+    async (web) => {
+      await start({ web: {} });
+      const running = readImage();
+      sim.world.addImage(image, { version: 'moved' });
+      push({ web, worker: {} });
+      for (const _ of ['takeover', 'next apply']) {
+        expect(await apply()).toBeUndefined();
+        expect(readImage()).toBe(running);
+        expect(readImage('worker')).toBe(running);
+      }
+      const next = sim.world.addImage(image, { version: 'next' });
+      await apply();
+      expect(readImage()).toBe(next);
+    },
+  );
+
+  it('stay after a failed takeover has lost the old container', async () => {
+    await start({ web: {} });
+    const running = readImage();
+    sim.world.addImage(image, { version: 'moved' });
+    push({ web: { labels: { a: 'b' } } });
+    vi.spyOn(sim.deps.engine, 'up').mockRejectedValueOnce(new Fault('ENGINE_REFUSED', 'no'));
+    expect(await apply()).toBe('ENGINE_REFUSED');
+    sim.world.engine.remove(sim.world.container('shop-web-1'));
+    await apply();
+    expect(readImage()).toBe(running);
+  });
+
+  it('follow a tag that git has changed, once that loss is accepted', async () => {
+    await start({ web: {} });
+    const next = sim.world.addImage('app:2', { version: '2' });
+    push({ web: { image: 'app:2' } });
+    expect(await listLosses()).toEqual(['image of web']);
+    await apply(true);
+    expect(readImage()).toBe(next);
+  });
+
+  async function startBuilt(committed: string): Promise<void> {
+    writeFileSync(join(checkout, 'shop/Dockerfile'), 'RUN one');
+    buildSimImage(sim.world, 'app:1', { context: join(checkout, 'shop') });
+    await start({ web: { image: 'app:1' } });
+    sim.source.push({ 'shop/Dockerfile': committed });
+    push({ web: { image: 'app:1', build: '.' } });
+  }
+
+  it('may be built again with the same result', async () => {
+    await startBuilt('RUN one');
+    expect(await apply()).toBeUndefined();
+  });
+
+  it('are not replaced by another build, also after an interruption, until that loss is accepted', async () => {
+    await startBuilt('RUN two');
+    const running = readImage();
+    expect(await apply()).toBe('DATA_NOT_ADOPTED');
+    expect(sim.world.engine.imageId('app:1')).toBe(running);
+    vi.spyOn(sim.deps.engine, 'tagImage').mockRejectedValueOnce(new Fault('ENGINE_REFUSED', 'no'));
+    expect(await apply()).toBe('ENGINE_REFUSED');
+    expect(await apply()).toBe('DATA_NOT_ADOPTED');
+    expect(readImage()).toBe(running);
+    expect(await apply(true)).toBeUndefined();
+    expect(readImage()).not.toBe(running);
   });
 });
 

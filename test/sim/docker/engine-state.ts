@@ -474,6 +474,7 @@ export class SimEngine {
       finishedAt: time(container.finishedAtMs),
       restartCount: container.restartCount,
       oomKilled: false,
+      imageName: container.spec.image,
       ...(container.health === 'unhealthy' ? { healthCheck: this.healthCheckOutput } : {}),
       ...(container.spec.autoRemove ? { autoRemove: true } : {}),
       error: container.error,

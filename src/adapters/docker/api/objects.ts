@@ -68,7 +68,7 @@ export interface ApiInspect {
     Status?: string;
     Health?: { Log?: readonly { ExitCode?: number; Output?: string }[] | null } | null;
   };
-  readonly Config?: { Tty?: boolean };
+  readonly Config?: { Tty?: boolean; Image?: string };
   readonly HostConfig?: {
     Memory?: number;
     MemoryReservation?: number;
@@ -206,6 +206,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
   );
   const lastCheck = api.State?.Health?.Log?.at(-1);
   return {
+    ...(api.Config?.Image ? { imageName: api.Config.Image } : {}),
     resources: toResources(api),
     aliases,
     addresses,

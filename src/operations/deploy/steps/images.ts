@@ -7,6 +7,7 @@ import { determineDeployOperation } from '../../hooks/due-phases.ts';
 import { buildServices } from '../../images/build-services.ts';
 import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { buildAndCompare, listForeignBuilds } from '../../takeover/compare-images.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 import { keepUnchangedBuilds, readRunningBuilds } from '../unchanged-builds.ts';
 
@@ -68,6 +69,13 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
 }
 
 export function buildImages(run: DeployRun): Step<DeployTarget> {
+  const cleared = new Set([...run.stacks.values()].flatMap(({ name, acceptsLoss }) => (acceptsLoss ? name : [])));
+  /** A takeover compares its builds until it has changed a container, also those that an interrupted run has left. */
+  const needsComparison = (evaluated: EvaluatedStack): boolean =>
+    !cleared.has(evaluated.name) &&
+    !evaluated.attempt?.touched &&
+    evaluated.attempt?.operation !== 'restore' &&
+    listForeignBuilds(evaluated).length > 0;
   return {
     name: 'build-images',
     title: 'build images',
@@ -75,8 +83,9 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
     deadlineMs: DEADLINE_MS,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const { needs } = await checkImages(run, ctx, payload.stack);
-      return toCheckResult(needs.build.map((service) => `build ${service.image}`));
+      const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
+      const builds = needs.build.map((service) => `build ${service.image}`);
+      return toCheckResult(needsComparison(evaluated) ? [...builds, 'compare with the running images'] : builds);
     },
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
@@ -88,7 +97,11 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
       const release = await run.worker?.acquire(ctx.signal);
       try {
         const before = await readRunningBuilds(stackCtx, evaluated, needs.build, ctx.signal);
-        await build(evaluated, needs.build);
+        const buildAll = (): Promise<void> => build(evaluated, needs.build);
+        await (needsComparison(evaluated)
+          ? buildAndCompare(stackCtx.deps, evaluated, buildAll, ctx.signal)
+          : buildAll());
+        cleared.add(payload.stack);
         const kept = await keepUnchangedBuilds(stackCtx, payload.stack, before, ctx.signal);
         if (kept.length === 0) return;
         ctx.note(`keeping ${kept.join(', ')}: the new build is identical`);

@@ -45,8 +45,8 @@ export interface StagedInputs {
   readonly sourceTexts: readonly string[] | undefined;
   /** The definitions of each service as they are written, in the order in which Compose merges them. */
   readonly services: ReadonlyMap<string, readonly Pick<ServicePart, 'fields' | 'lookup'>[]>;
-  /** The top-level configs and secrets as they are written, by `configs.NAME` or `secrets.NAME`. */
-  readonly fileDefinitions: ReadonlyMap<string, Pick<ServicePart, 'fields' | 'lookup'>>;
+  /** The top-level configs, secrets, volumes and networks as they are written, by keys such as `configs.NAME`. */
+  readonly definitions: ReadonlyMap<string, Pick<ServicePart, 'fields' | 'lookup'>>;
   readonly serviceEnvFiles: ReadonlyMap<string, readonly ServiceEnvFile[]>;
 }
 
@@ -91,7 +91,7 @@ class InputWalker {
   readonly #unsetMounts: UnsetMount[] = [];
   readonly #literalEnvFiles = new Map<string, readonly FileReference[]>();
   readonly #serviceEnvFiles = new Map<string, readonly ServiceEnvFile[]>();
-  readonly #fileDefinitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
+  readonly #definitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
   readonly #texts: string[] = [];
   #hasRemoteFiles = false;
   #visits = 0;
@@ -166,7 +166,7 @@ class InputWalker {
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
       services: this.#services,
-      fileDefinitions: this.#fileDefinitions,
+      definitions: this.#definitions,
       serviceEnvFiles: this.#serviceEnvFiles,
     };
   }
@@ -232,9 +232,9 @@ class InputWalker {
         for (const parent of parts.slice(0, -1).reverse())
           this.#resolution.sources.addParent(name, parent.document, parent.name);
       }
-      for (const kind of ['configs', 'secrets'])
+      for (const kind of ['configs', 'secrets', 'volumes', 'networks'])
         for (const [key, fields] of Object.entries(asMap(asMap(document.value)[kind])))
-          this.#fileDefinitions.set(`${kind}.${key}`, { fields: asMap(fields), lookup: scope.lookup });
+          this.#definitions.set(`${kind}.${key}`, { fields: asMap(fields), lookup: scope.lookup });
       for (const [key, volume] of Object.entries(asMap(volumes)))
         this.#traceSource(
           trace(asMap(asMap(volume).driver_opts).device, scope),
