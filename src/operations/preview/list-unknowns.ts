@@ -36,7 +36,7 @@ const listEncryptedSettings = ({ resolve }: Side): string =>
 
 export function listUnknowns(proposed: Side, reference: EarlierSide | undefined): Unknowns {
   const { resolved, stack, conversions } = proposed.revision;
-  const { guessed, ports } = proposed.resolve;
+  const { guessed, hiddenExtends, ports } = proposed.resolve;
   const inRepository = (path: string): string =>
     resolved.hostFiles.find((file) => file.path === path)?.repositoryPath ?? path;
   const before = new Set(reference?.resolve.ports.encrypted.values());
@@ -50,6 +50,8 @@ export function listUnknowns(proposed: Side, reference: EarlierSide | undefined)
     unread.length > 0 && `Not read, and assumed to keep their values: ${formatFiles([...new Set(unread)].sort())}.`,
     unknown.length > 0 &&
       `Not read, and of unknown content: ${formatFiles(unknown)}. They may set other values than this plan assumes.`,
+    hiddenExtends.length > 0 &&
+      `Not followed, and assumed to stay the same: \`extends\` of ${formatFiles([...new Set(hiddenExtends.map(({ service }) => service))])}.`,
     rewritten.length > 0 &&
       `Not decrypted: ${formatFiles(rewritten)}. Each value with a new ciphertext counts as changed, and only the deploy shows whether the controller can decrypt it.`,
   ];
@@ -62,12 +64,17 @@ export function listUnknowns(proposed: Side, reference: EarlierSide | undefined)
     const hidden = real.filter(({ target }) => !visible.some((mount) => mount.target === target));
     return stack.runtime === 'swarm' && hidden.some(({ source }) => reference?.hasChanged(source));
   };
+  const hidesImage = (name: string): boolean =>
+    hiddenExtends.some(({ service, inheritsImage }) => service === name && inheritsImage);
   const hasNewSettings = listEncryptedSettings(proposed) !== (reference ? listEncryptedSettings(reference) : '');
   return {
     assumptions: assumptions.filter((note) => note !== false),
     doubtful: resolved.desired.services
       .map(({ name }) => name)
-      .filter((name) => baseline && (baseline.conversions.get(name) !== conversions.get(name) || hidesFile(name))),
+      .filter(
+        (name) =>
+          baseline && (baseline.conversions.get(name) !== conversions.get(name) || hidesFile(name) || hidesImage(name)),
+      ),
     obstacle: hasNewSettings ? 'an encrypted variable that changed chooses its name, files or profiles' : null,
     isGuessed: guessed.length > 0,
   };

@@ -1,5 +1,6 @@
 // Gives the loader and the resolver of a preview placeholders in place of host files and decrypted files. Of the host,
 // only the existence and kind of a path are asked.
+
 import { basename, resolve } from 'node:path';
 import { computeBlobOid } from '../../core/blob-oid.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -7,6 +8,7 @@ import { guessOutline, type VariableOutline } from '../../core/preview/env-outli
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
 import { hasPlaceholderWord, type Placeholders, UNKNOWN_CONTENT } from '../../core/preview/placeholders.ts';
 import { detectSopsFormat } from '../../core/spec/encrypted-file.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Listing } from '../../core/state/listing.ts';
@@ -26,6 +28,8 @@ export interface PlaceholderScope {
   readonly source: Pick<Source, 'blob'>;
   /** The merged commit. */
   readonly listing: Listing;
+  /** The tracked branch, as the controller has loaded it with the real values. */
+  readonly realFleet: LoadedFleet;
 }
 
 export class PlaceholderPorts {

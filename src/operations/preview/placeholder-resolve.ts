@@ -1,4 +1,5 @@
 // Resolves one revision of one stack with placeholders, and records what that leaves unknown.
+
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { computeBlobOid } from '../../core/blob-oid.ts';
 import { asMap } from '../../core/json.ts';
@@ -17,6 +18,7 @@ import { Resolution } from '../resolve/resolution.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { Resolver } from '../resolve/resolver.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findHiddenExtends, type HiddenExtends, removeHiddenExtends } from './hidden-extends.ts';
 import { PlaceholderPorts, type PlaceholderScope } from './placeholder-ports.ts';
 import { findPlainEnvFiles, spellOutEnvFiles } from './spell-out-env-files.ts';
 
@@ -42,6 +44,7 @@ export class PlaceholderResolve {
   guessed: readonly string[] = [];
   /** The words of the Compose and env files in git. */
   words: ReadonlySet<string> = new Set();
+  hiddenExtends: readonly HiddenExtends[] = [];
   readonly #restricted: Dependencies;
   readonly #placeholders: Placeholders;
   #stack: LoadedStack;
@@ -76,6 +79,7 @@ export class PlaceholderResolve {
     };
     const inputs = await this.#stage(deps, signal);
     this.#plainEnvFiles = findPlainEnvFiles(inputs, this.#placeholders);
+    this.hiddenExtends = findHiddenExtends(inputs, this.#placeholders, this.guessed.length > 0);
     const closed = await new Resolver(deps).resolve(this.#stack, this.#snapshot, signal, { closed: true });
     // Closed secrets all count as not generated yet, which would look like a lost vault.
     const resolved = { ...closed, unminted: [] };
@@ -104,7 +108,8 @@ export class PlaceholderResolve {
         this.#stack = { ...this.#stack, vars };
         return start + INHERITED[name];
       });
-      return spellOutEnvFiles(Buffer.from(renamed, 'latin1'), this.#plainEnvFiles);
+      const plain = spellOutEnvFiles(Buffer.from(renamed, 'latin1'), this.#plainEnvFiles);
+      return removeHiddenExtends(plain, this.hiddenExtends);
     };
     return Object.assign(Object.create(source) as Source, { blob });
   }

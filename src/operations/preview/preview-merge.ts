@@ -32,7 +32,12 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const deps = restrictDependencies(ctx.deps, merge.source, signal);
   // What one comment shows of the placeholders must not help the next commit.
   const placeholders = new Placeholders(`${deps.state.controller.salt.get()} ${head}`);
-  const scope = { placeholders, source: deps.source, listing: await deps.source.list(merge.commit) };
+  const scope = {
+    placeholders,
+    source: deps.source,
+    listing: await deps.source.list(merge.commit),
+    realFleet: current.fleet,
+  };
   const { hostFiles, providers, guessed } = new PlaceholderPorts(ctx.deps, scope);
   const reader = new FleetReader({ ...deps, hostFiles, providers });
   // The tracked branch gets the same placeholders, so that only the pull request's own effects differ.
@@ -112,6 +117,8 @@ function selectStacks(
       settings.some(({ path }) => /^(?:hooks|jobs|backup|adopt|onDataLeft)/.test(path)) ||
       // A stack that stays invalid in the same way has not changed, and must still not pass.
       (!stack && !real.stacks.has(name) && isTouched(after, name)) ||
+      // A private variable may lead to a tracked file that its placeholder does not.
+      (stack && isTouched(real, name) && !isTouched(before, name)) ||
       (stack &&
         (deployed?.hasPrivateEnv || deployed?.hostInputs) &&
         usesChangedFile(ctx.deps.settings, deployed, changedPaths))

@@ -1,5 +1,6 @@
 // Resolves stacks for a preview: secrets and host files stay closed, and the result can still be compared with the live
 // containers.
+
 import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { listChangedFiles } from '../../core/plan/changed-files.ts';
@@ -15,6 +16,7 @@ import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { type ResolveOptions, Resolver } from '../resolve/resolver.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { changesOnlyImages } from './hidden-extends.ts';
 import { listUnknowns, type Unknowns } from './list-unknowns.ts';
 import type { PlaceholderScope } from './placeholder-ports.ts';
 import { PlaceholderResolve, type PlaceholderRevision } from './placeholder-resolve.ts';
@@ -76,7 +78,13 @@ export class PreviewResolver extends Resolver {
     const countSame = ({ baseline }: Reference): number =>
       proposed.desired.services.filter(({ hash }) => baseline.desired.services.some((old) => old.hash === hash)).length;
     const [reference] = references.toSorted((a, b) => countSame(b) - countSame(a));
-    const isRebased = reference !== undefined && !this.#isFromGitAlone(references, resolve, proposed, deployed);
+    const hidesExtends = [resolve, reference?.resolve].some((side) => side?.hiddenExtends.length);
+    if (hidesExtends && !(reference && (await changesOnlyImages(this.#scope, reference.baseline, proposed))))
+      throw notPreviewed(
+        'a variable or a file on the host decides what it `extends`, and more than image versions change',
+      );
+    const isRebased =
+      reference !== undefined && (hidesExtends || !this.#isFromGitAlone(references, resolve, proposed, deployed));
     const changed = listChangedFiles(reference?.baseline.snapshot.listing.entries ?? [], snapshot.listing.entries);
     const hasChanged = (path: string): boolean =>
       reference !== undefined && containsChange(this.#deps.real.settings, reference.real, path, changed);
@@ -137,8 +145,14 @@ export class PreviewResolver extends Resolver {
   }
 
   /** An error that a placeholder may have caused is no verdict on the branch. */
-  #judgeErrors(error: InvalidStack, { guessed, ports }: PlaceholderResolve, isUnreproducible: boolean): Error {
-    const isDoubtful = guessed.length > 0 || (isUnreproducible && ports.hostVariables.size + ports.encrypted.size > 0);
+  #judgeErrors(
+    error: InvalidStack,
+    { guessed, hiddenExtends, ports }: PlaceholderResolve,
+    isUnreproducible: boolean,
+  ): Error {
+    const isDoubtful =
+      guessed.length + hiddenExtends.length > 0 ||
+      (isUnreproducible && ports.hostVariables.size + ports.encrypted.size > 0);
     const certain = error.diagnostics.filter(
       (diagnostic) =>
         isSyntaxError(diagnostic) ||

@@ -44,7 +44,7 @@ export interface StagedInputs {
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
   readonly sourceTexts: readonly string[] | undefined;
   /** The definitions of each service as they are written, in the order in which Compose merges them. */
-  readonly services: ReadonlyMap<string, readonly Pick<ServicePart, 'fields' | 'lookup'>[]>;
+  readonly services: ReadonlyMap<string, readonly Pick<ServicePart, 'fields' | 'lookup' | 'hasParent'>[]>;
   /** The top-level configs, secrets, volumes and networks as they are written, by keys such as `configs.NAME`. */
   readonly definitions: ReadonlyMap<string, Pick<ServicePart, 'fields' | 'lookup'>>;
   readonly serviceEnvFiles: ReadonlyMap<string, readonly ServiceEnvFile[]>;
@@ -70,6 +70,8 @@ interface ServicePart extends Scope {
   /** The name in `document`, which differs for a service that is extended. */
   readonly name: string;
   readonly fields: Fields;
+  /** The service that it extends was found. */
+  readonly hasParent: boolean;
   readonly place: (...path: Path) => Place;
 }
 
@@ -276,7 +278,8 @@ class InputWalker {
       for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
         inherited.push(...(await this.#listParts(parent, expand(service, scope), parentScope, visited)));
     }
-    return [...inherited, { ...scope, document, name, fields, place }];
+    const hasParent = inherited.some((part) => part.name in asMap(asMap(part.document.value).services));
+    return [...inherited, { ...scope, document, name, fields, place, hasParent }];
   }
 
   async #stageEnvFiles(part: ServicePart): Promise<readonly ServiceEnvFile[]> {
