@@ -24,6 +24,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   COMPOSE_TOO_MANY_FILES: 'a project includes or extends more files than the limit allows',
   DEPENDENCY_CYCLE: 'stacks depend on each other in a cycle, so none of them can be deployed first',
   DOCUMENT_EMPTY: 'a file that must contain a document is empty',
+  HOST_GRANT_IS_ROOT: 'an entry of `hostAccess.grants` makes whoever can change its stack root on the host',
   FLEET_INVALID: 'fleet.yaml is invalid; it applies to every stack, so nothing is changed until it is fixed',
   GROUP_WITHOUT_STACK: 'a group lists a stack that is not in the fleet',
   HOOK_MISPLACED: 'an action is not allowed in the hook phase that lists it',

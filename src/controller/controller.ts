@@ -2,6 +2,7 @@
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
 import { Fault } from '../core/fault.ts';
+import { warnAboutRootGrants } from '../core/host-access/root-grants.ts';
 import { FLEET, getNodeName } from '../core/state/stack-id.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
@@ -172,6 +173,8 @@ export class Controller {
     if (this.#selfBackup.isEnabled) await this.#selfBackup.assertNotReplaced();
     this.#lease.acquire();
     void this.#renewLeaseUntilStopped();
+    for (const { summary } of warnAboutRootGrants(this.#scope.deps.settings))
+      this.#scope.reporter.log(summary, { level: 'warning' });
     await runUnderOnly(this.#lease, () => this.#startLoops());
   }
 

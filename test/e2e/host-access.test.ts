@@ -133,6 +133,27 @@ it('refuses each way to the host, unless the stack is listed or the setting is o
   );
   expect(refused.sort(), found.join('\n')).toEqual(expected.sort());
 
+  const grants = {
+    paths: ['/etc:ro', '/etc/passwd:ro'],
+    devices: ['/dev/zero', 'gpus'],
+    capabilities: ['SYS_ADMIN'],
+    namespaces: ['uts'],
+    volumes: ['other_data'],
+  };
+  configure({ hostAccess: { grants: { [NAME]: grants, other: { paths: ['/'] } } } });
+  const remaining = await listRefusals();
+  const admitted = found.filter((summary) => !remaining.includes(summary)).map((summary) => summary.split(' ')[1]);
+  expect(admitted.sort()).toEqual([
+    'capability',
+    'device',
+    'gpu',
+    'long-syntax',
+    'passwd',
+    'renamed',
+    'reservation',
+    'uts',
+  ]);
+
   for (const settings of [{}, { hostAccess: { allow: [NAME] } }, { hostAccess: { allow: [`${NAME}@local`] } }]) {
     configure(settings);
     expect(await listRefusals()).toEqual([]);
@@ -199,6 +220,16 @@ it('deploys an ordinary stack, and refuses the links that it could mount later',
   push(NAME, { 'stack.yaml': hooks({ http: { url: 'http://127.0.0.1:9/' } }), 'peek.job.yaml': null });
   await apply();
   await expectRefusal('is no port of', 'stack', 'test', NAME);
+});
+
+it('deploys with a granted path, and refuses it once the grant is gone', async () => {
+  const media = join(fleet.dir, 'media');
+  mkdirSync(media);
+  configure({ hostAccess: { grants: { [NAME]: { paths: [`${media}:ro`] } } } });
+  pushServices({ app: { ...IDLE, volumes: ['./data:/data', '/cache', `${media}:/media:ro`] } });
+  await apply();
+  configure({ hostAccess: { grants: {} } });
+  await expectRefusal(`"${media}:ro" to \`hostAccess.grants.${NAME}.paths\``);
 });
 
 it('refuses a build that would replace a helper image', async () => {

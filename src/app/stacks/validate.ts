@@ -3,6 +3,7 @@
 import { indexObserved } from '../../core/diff/observed-index.ts';
 import { listUpdateWarnings } from '../../core/diff/update-config.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { warnAboutRootGrants } from '../../core/host-access/root-grants.ts';
 import { plural } from '../../core/plural.ts';
 import { checkRenderedHooks } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
@@ -157,7 +158,7 @@ async function validateDeclarations(ctx: OperationContext): Promise<{
   readonly diagnostics: readonly Diagnostic[];
 }> {
   const snapshot = await fetchFleet(ctx);
-  const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics];
+  const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics, ...warnAboutRootGrants(ctx.deps.settings)];
   for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
   for (const stack of snapshot.fleet.stacks.values()) {
     diagnostics.push(...stack.warnings, ...checkRenderedHooks(stack, snapshot.fleet.stacks));

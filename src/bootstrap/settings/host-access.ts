@@ -15,7 +15,8 @@ export function parseHostAccess(config: Controller | null, file: string): Pick<D
   const paths = [file, ...findValues(config, /(?:file|directory)$/i)];
   return {
     hostAccess: {
-      allow: config.hostAccess.allow,
+      allow: config.hostAccess.allow ?? [],
+      grants: config.hostAccess.grants,
       controllerPaths: paths.map((path) => resolve(path)),
       helperImages: findValues(config, /^helperImage$/),
     },

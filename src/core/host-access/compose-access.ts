@@ -1,7 +1,19 @@
 // Lists the ways in which a resolved Compose project reaches the host.
+
 import { posix } from 'node:path';
-import { type Boundary, checkPath, type Grant, type HostAccess } from './host-access.ts';
-import { allowKeys, always, applyRules, asList, asMap, type Rule, type Rules, unless } from './key-rules.ts';
+import { parseGrant } from './grants.ts';
+import { type Boundary, checkBind, checkPath, type HostAccess, type Reach } from './host-access.ts';
+import {
+  allowKeys,
+  always,
+  applyRules,
+  asList,
+  asMap,
+  type Fields,
+  type Rule,
+  type Rules,
+  unless,
+} from './key-rules.ts';
 
 /** Docker grants these anyway, so `cap_add` only undoes a `cap_drop`. */
 const DEFAULT_CAPABILITIES =
@@ -10,9 +22,12 @@ const REMOTE_CONTEXT = /^(?:https?:\/\/|docker-image:\/\/|service:)/;
 /** An image reference, or the long form of a cache that is not a folder. */
 const REGISTRY_CACHE = /^(?:[^=,]+|type=(?:registry|inline)(?:,(?:ref|mode|compression)=[^=,"]+)*)$/;
 
-const shareNamespace = (name: string): Rule =>
-  unless(/^(?:none|private|shareable|bridge|default|service:.+)$/, 'namespace', (value) =>
-    value === 'host' ? `uses the host's ${name} namespace` : `uses the ${name} namespace of ${value}`,
+const shareNamespace = (name: string, grant?: string): Rule =>
+  unless(
+    /^(?:none|private|shareable|bridge|default|service:.+)$/,
+    'namespace',
+    (value) => (value === 'host' ? `uses the host's ${name} namespace` : `uses the ${name} namespace of ${value}`),
+    (value) => (grant && value === 'host' ? parseGrant('namespaces', grant) : undefined),
   );
 
 const checkHooks: Rule = (hooks) =>
@@ -20,7 +35,7 @@ const checkHooks: Rule = (hooks) =>
     ? [{ kind: 'privilege', description: 'runs a privileged command' }]
     : [];
 
-const checkContext = (context: unknown, boundary: Boundary): readonly Grant[] =>
+const checkContext = (context: unknown, boundary: Boundary): readonly Reach[] =>
   REMOTE_CONTEXT.test(String(context)) ? [] : checkPath(context, boundary, 'builds from');
 
 const BUILD_RULES: Rules = {
@@ -41,11 +56,30 @@ const BUILD_RULES: Rules = {
   ssh: always('socket', "builds with the controller's SSH agent or keys"),
 };
 
-function checkMount(mount: unknown, boundary: Boundary): readonly Grant[] {
-  const { type, source, read_only: isReadOnly } = asMap(mount);
-  if (type === 'bind') return checkPath(source, boundary, isReadOnly ? 'reads' : 'mounts');
+function checkMount(mount: unknown, boundary: Boundary): readonly Reach[] {
+  const { type, source, read_only: isReadOnly, bind } = asMap(mount);
+  if (type === 'bind') return checkBind(source, boundary, isReadOnly === true, bind);
   const isPrivate = type === 'volume' || type === 'tmpfs' || type === 'image';
   return isPrivate ? [] : [{ kind: 'unknown', description: `has a mount of type ${type}` }];
+}
+
+function checkDevice(device: unknown): Reach {
+  const [path, ...rest] = typeof device === 'string' ? device.split(':') : [];
+  const { source = path, permissions = rest.find((part) => !part.startsWith('/')) } = asMap(device);
+  const needs = { ...parseGrant('devices', `${source}:rwm`), mode: String(permissions || 'rwm') };
+  return { kind: 'device', description: `uses the device ${asMap(device).source ?? device}`, needs };
+}
+
+/** Another driver, such as `cdi`, can hand out any device. */
+function checkDeviceRequests(
+  requests: unknown,
+  description: string,
+  implied: readonly string[] = [],
+): readonly Reach[] {
+  const isGpu = ({ driver = 'nvidia', capabilities, options }: Fields): boolean =>
+    driver === 'nvidia' && !options && [...implied, ...asList(capabilities)].includes('gpu');
+  const needs = asList(requests).map(asMap).every(isGpu) ? parseGrant('devices', 'gpus') : undefined;
+  return asList(requests).length > 0 ? [{ kind: 'device', description, needs }] : [];
 }
 
 const SERVICE_RULES: Rules = {
@@ -60,7 +94,12 @@ const SERVICE_RULES: Rules = {
   volumes_from: unless(/^(?!container:)/, 'volume', (name) => `mounts the volumes of ${name}`),
   volume_driver: unless(/^local$/, 'volume', (name) => `uses the volume driver ${name}`),
   privileged: always('privilege', 'is privileged'),
-  cap_add: unless(DEFAULT_CAPABILITIES, 'privilege', (name) => `has the capability ${name}`),
+  cap_add: unless(
+    DEFAULT_CAPABILITIES,
+    'privilege',
+    (name) => `has the capability ${name}`,
+    (name) => parseGrant('capabilities', name),
+  ),
   security_opt: unless(/^no-new-privileges(?:[:=](?:true|false))?$/, 'privilege', (option) => `sets ${option}`),
   runtime: unless(/^runc$/, 'privilege', (name) => `uses the runtime ${name}`),
   // runc hands `org.systemd.property.*` to systemd, which can then run a command on the host.
@@ -68,21 +107,18 @@ const SERVICE_RULES: Rules = {
   post_start: checkHooks,
   pre_stop: checkHooks,
   use_api_socket: always('socket', 'uses the Docker socket'),
-  network_mode: shareNamespace('network'),
-  pid: shareNamespace('process'),
-  ipc: shareNamespace('IPC'),
-  uts: shareNamespace('UTS'),
+  network_mode: shareNamespace('network', 'network'),
+  pid: shareNamespace('process', 'pid'),
+  ipc: shareNamespace('IPC', 'ipc'),
+  uts: shareNamespace('UTS', 'uts'),
   cgroup: shareNamespace('cgroup'),
   userns_mode: shareNamespace('user'),
   cgroup_parent: unless(/^$/, 'namespace', (name) => `joins the cgroup ${name}`),
-  devices: (devices) =>
-    asList(devices).map((one) => ({ kind: 'device', description: `uses the device ${asMap(one).source ?? one}` })),
+  devices: (devices) => asList(devices).map(checkDevice),
   device_cgroup_rules: unless(/^$/, 'device', (rule) => `may open the devices ${rule}`),
-  gpus: always('device', "uses the host's GPUs"),
+  gpus: (requests) => checkDeviceRequests(requests, "uses the host's GPUs", ['gpu']),
   deploy: (deploy) =>
-    asList(asMap(asMap(asMap(deploy).resources).reservations).devices).length > 0
-      ? [{ kind: 'device', description: 'reserves devices of the host' }]
-      : [],
+    checkDeviceRequests(asMap(asMap(asMap(deploy).resources).reservations).devices, 'reserves devices of the host'),
   // The engine runs the other drivers itself, with the host's sockets, files and credentials.
   logging: (logging, ...rest) =>
     unless(
@@ -93,9 +129,12 @@ const SERVICE_RULES: Rules = {
 };
 
 /** Even a folder of the stack counts, because a container's mounts do not show what such a volume leads to. */
-function checkVolumeOptions(options: unknown): readonly Grant[] {
+function checkVolumeOptions(options: unknown): readonly Reach[] {
   const { type, o: flags = '', device } = asMap(options);
-  if (/(?:^|,)r?bind(?:,|$)/.test(String(flags))) return [{ kind: 'path', description: `is bound to ${device}` }];
+  const isPlain = /^r?bind(?:,r[ow])?$/.test(String(flags));
+  const needs = isPlain ? parseGrant('paths', `${String(device).replaceAll('$$', '$')}:rw`) : undefined;
+  if (/(?:^|,)r?bind(?:,|$)/.test(String(flags)))
+    return [{ kind: 'path', description: `is bound to ${device}`, needs }];
   // The options of a network file system can hold its password.
   return type === 'tmpfs' ? [] : [{ kind: 'volume', description: `has the host mount a file system of type ${type}` }];
 }
@@ -105,7 +144,13 @@ const VOLUME_RULES: Rules = {
   // The volume may exist already, and then it keeps its own options.
   name: (name, { project, volumes = [] }, { external }) =>
     external || !(String(name).startsWith(`${project}_`) || volumes.includes(String(name)))
-      ? [{ kind: 'volume', description: `is ${name}, which is not the stack's own` }]
+      ? [
+          {
+            kind: 'volume',
+            description: `is ${name}, which is not the stack's own`,
+            needs: parseGrant('volumes', String(name)),
+          },
+        ]
       : [],
   driver: unless(/^local$/, 'volume', (name) => `uses the driver ${name}`),
   driver_opts: checkVolumeOptions,
@@ -114,7 +159,12 @@ const VOLUME_RULES: Rules = {
 const NETWORK_RULES: Rules = {
   ...allowKeys('attachable enable_ipv4 enable_ipv6 external internal ipam labels'),
   // Swarm also finds the host's network by its ID.
-  name: unless(/^(?!(?:host|[0-9a-f]{12,64}|[0-9a-z]{25})$)/, 'namespace', (name) => `is the engine's network ${name}`),
+  name: unless(
+    /^(?!(?:host|[0-9a-f]{12,64}|[0-9a-z]{25})$)/,
+    'namespace',
+    (name) => `is the engine's network ${name}`,
+    (name) => (name === 'host' ? parseGrant('namespaces', 'network') : undefined),
+  ),
   driver: unless(/^(?:bridge|overlay|default)$/, 'device', (name) => `uses the driver ${name}`),
   driver_opts: (options) =>
     Object.entries(asMap(options)).flatMap(([name, value]) =>
@@ -126,7 +176,7 @@ const NETWORK_RULES: Rules = {
 
 const FILE_RULES: Rules = {
   ...allowKeys('content environment external labels name template_driver'),
-  file: (file, boundary) => checkPath(file, boundary, 'reads'),
+  file: (file, boundary) => checkBind(file, boundary, true),
 };
 
 const SECTIONS: Readonly<Record<string, Rules>> = {
@@ -141,10 +191,9 @@ const SECTIONS: Readonly<Record<string, Rules>> = {
 export const listHostAccess = (model: unknown, boundary: Boundary): readonly HostAccess[] =>
   Object.entries(SECTIONS).flatMap(([section, rules]) =>
     Object.entries(asMap(asMap(model)[section])).flatMap(([name, definition]) =>
-      applyRules(rules, definition, boundary).map(({ kind, description, key }) => ({
-        kind,
+      applyRules(rules, definition, boundary).map(({ key, ...reach }) => ({
+        ...reach,
         user: `${section.slice(0, -1)} ${name}`,
-        description,
         key: [section, name, key],
       })),
     ),

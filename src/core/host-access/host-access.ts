@@ -1,6 +1,9 @@
 // A way in which a stack reaches beyond its own containers, volumes and folder.
+
 import { posix } from 'node:path';
+import { asMap } from '../json.ts';
 import { isWithin } from '../paths.ts';
+import { type Grant, parseGrant } from './grants.ts';
 
 export interface HostAccess {
   readonly kind: 'privilege' | 'socket' | 'namespace' | 'device' | 'path' | 'volume' | 'unknown';
@@ -10,9 +13,11 @@ export interface HostAccess {
   readonly description: string;
   /** The Compose key, such as `services.web.privileged`. Empty for a job. */
   readonly key: readonly string[];
+  /** The grant that admits it. Absent if only `allow` does. */
+  readonly needs?: Grant | undefined;
 }
 
-export type Grant = Pick<HostAccess, 'kind' | 'description'>;
+export type Reach = Pick<HostAccess, 'kind' | 'description' | 'needs'>;
 
 /** What belongs to the stack. */
 export interface Boundary {
@@ -26,14 +31,30 @@ export interface Boundary {
 
 export const describeHostAccess = ({ user, description }: HostAccess): string => `${user} ${description}`;
 
-const ENGINE_SOCKET = /\/(?:docker|containerd|podman)\.sock$/;
+export const ENGINE_SOCKET = /\/(?:docker|containerd|podman)\.sock$/;
 
 /** Returns nothing for a path in the stack's folders. `verb` says how the path is used. */
-export function checkPath(written: unknown, { folders }: Boundary, verb: string): readonly Grant[] {
+export function checkPath(written: unknown, { folders }: Boundary, verb: string): readonly Reach[] {
   const text = String(written).replaceAll('$$', '$');
   const path = text.startsWith('/') ? posix.resolve(text) : text;
   if (path.startsWith('/') && folders.some((folder) => isWithin(path, folder))) return [];
   // A read-only mount does not limit what a socket does.
   if (ENGINE_SOCKET.test(path)) return [{ kind: 'socket', description: `controls Docker through ${path}` }];
   return [{ kind: 'path', description: `${verb} the host path ${path}` }];
+}
+
+/** Like `checkPath`, for a bind mount with the options of Compose's `bind`. */
+export function checkBind(
+  written: unknown,
+  boundary: Boundary,
+  isReadOnly: boolean,
+  options?: unknown,
+): readonly Reach[] {
+  const { create_host_path: _creates, propagation = 'private', recursive, ...others } = asMap(options);
+  const found = checkPath(written, boundary, isReadOnly ? 'reads' : 'mounts');
+  // Shared mounts and SELinux labels change the host beyond the content of the path.
+  if (!/^r?(?:private|slave)$/.test(String(propagation)) || Object.values(others).some(Boolean)) return found;
+  const mode = isReadOnly && recursive !== 'writable' ? 'ro' : 'rw';
+  const needs = parseGrant('paths', `${String(written).replaceAll('$$', '$')}:${mode}`);
+  return needs.name.startsWith('/') ? found.map((reach) => ({ ...reach, needs })) : found;
 }

@@ -1,8 +1,8 @@
 // Lists the ways in which hook jobs reach the host, apart from what they inherit from their services.
 import { posix } from 'node:path';
 import type { ContainerJob } from '../hook/job.ts';
-import { parseJobMount } from '../hook/mount.ts';
-import { type Boundary, checkPath, type HostAccess } from './host-access.ts';
+import { parseJobMount, parseMountOptions } from '../hook/mount.ts';
+import { type Boundary, checkBind, type HostAccess } from './host-access.ts';
 
 export const listJobAccess = (
   jobs: readonly ContainerJob[],
@@ -11,14 +11,11 @@ export const listJobAccess = (
 ): readonly HostAccess[] =>
   jobs.flatMap(({ name, volumes }) =>
     (volumes ?? [])
-      .flatMap((text) => parseJobMount(text) ?? [])
-      .filter(({ kind }) => kind === 'bind')
-      .flatMap(({ source, readOnly }) =>
-        checkPath(
-          source.startsWith('~') ? source : posix.resolve(projectDir, source),
-          boundary,
-          readOnly ? 'reads' : 'mounts',
-        ),
-      )
-      .map((grant) => ({ ...grant, user: `job ${name}`, key: [] })),
+      .flatMap((text) => {
+        const mount = parseJobMount(text);
+        if (mount?.kind !== 'bind') return [];
+        const path = mount.source.startsWith('.') ? posix.resolve(projectDir, mount.source) : mount.source;
+        return checkBind(path, boundary, mount.readOnly, parseMountOptions(text).bind);
+      })
+      .map((reach) => ({ ...reach, user: `job ${name}`, key: [] })),
   );

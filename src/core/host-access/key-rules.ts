@@ -1,8 +1,9 @@
 // Judges the keys of a Compose definition. A key without a rule counts as access, because Compose keeps gaining keys.
-import type { Boundary, Grant } from './host-access.ts';
+import type { Grant } from './grants.ts';
+import type { Boundary, Reach } from './host-access.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
-export type Rule = (value: unknown, boundary: Boundary, definition: Fields) => readonly Grant[];
+export type Rule = (value: unknown, boundary: Boundary, definition: Fields) => readonly Reach[];
 export type Rules = Readonly<Record<string, Rule>>;
 
 export const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
@@ -13,16 +14,23 @@ export const allowKeys = (names: string): Rules =>
   Object.fromEntries(names.split(/\s+/).map((name): [string, Rule] => [name, () => []]));
 
 export const always =
-  (kind: Grant['kind'], description: string): Rule =>
+  (kind: Reach['kind'], description: string): Rule =>
   () => [{ kind, description }];
 
 /** Reports the value, or each item of a list, that does not match `harmless`. */
 export const unless =
-  (harmless: RegExp, kind: Grant['kind'], describe: (item: string) => string): Rule =>
+  (
+    harmless: RegExp,
+    kind: Reach['kind'],
+    describe: (item: string) => string,
+    findGrant?: (item: string) => Grant | undefined,
+  ): Rule =>
   (value) =>
     asList(value)
       .map(String)
-      .flatMap((item) => (harmless.test(item) ? [] : [{ kind, description: describe(item) }]));
+      .flatMap((item) =>
+        harmless.test(item) ? [] : [{ kind, description: describe(item), needs: findGrant?.(item) }],
+      );
 
 const isUnset = (value: unknown): boolean =>
   value === null || value === false || value === '' || (typeof value === 'object' && Object.keys(value).length === 0);
@@ -31,12 +39,12 @@ export function applyRules(
   rules: Rules,
   definition: unknown,
   boundary: Boundary,
-): readonly (Grant & { readonly key: string })[] {
+): readonly (Reach & { readonly key: string })[] {
   const fields = asMap(definition);
   return Object.entries(fields).flatMap(([key, value]) => {
     if (key.startsWith('x-') || isUnset(value)) return [];
     const rule = Object.hasOwn(rules, key) ? rules[key] : undefined;
-    const grants = (rule ?? always('unknown', `sets \`${key}\`, which may reach the host`))(value, boundary, fields);
-    return grants.map((grant) => ({ ...grant, key }));
+    const found = (rule ?? always('unknown', `sets \`${key}\`, which may reach the host`))(value, boundary, fields);
+    return found.map((reach) => ({ ...reach, key }));
   });
 }

@@ -1,9 +1,13 @@
 // The setting `hostAccess`: which stacks may reach the host.
+
 import { getNodeName, getProjectName } from '../state/stack-id.ts';
+import { type Grant, parseGrants, type WrittenGrants } from './grants.ts';
 
 export interface HostAccessPolicy {
   /** Names, which apply on every node, and NAME@NODE. */
   readonly allow: readonly string[];
+  /** By the same kind of name. */
+  readonly grants?: Readonly<Record<string, WrittenGrants>> | undefined;
   /** windlass.yaml, and the absolute paths of the keys, credentials and stores that it names. */
   readonly controllerPaths: readonly string[];
   /** The configured helper images, which run with the host's files mounted. */
@@ -12,10 +16,15 @@ export interface HostAccessPolicy {
   readonly isUnknown?: (text: string) => boolean;
 }
 
+const isNameOf = (name: string, stack: string): boolean =>
+  name === getProjectName(stack) || name === `${getProjectName(stack)}@${getNodeName(stack)}`;
+
+export const listGrants = ({ grants = {} }: HostAccessPolicy, stack: string): readonly Grant[] =>
+  Object.entries(grants).flatMap(([name, written]) => (isNameOf(name, stack) ? parseGrants(written) : []));
+
 /** Without a policy, no stack is confined. */
 export function isConfined(policy: HostAccessPolicy | undefined, stack: string): policy is HostAccessPolicy {
-  const names = [getProjectName(stack), `${getProjectName(stack)}@${getNodeName(stack)}`];
-  return policy !== undefined && !policy.allow.some((name) => names.includes(name));
+  return policy !== undefined && !policy.allow.some((name) => isNameOf(name, stack));
 }
 
 export const HOST_ACCESS_HELP = "remove it, or add the stack to `hostAccess.allow` in the controller's windlass.yaml";

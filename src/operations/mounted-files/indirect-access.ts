@@ -5,11 +5,11 @@ import { basename, dirname, join, relative } from 'node:path';
 import type { ComposeProject } from '../../core/compose/project.ts';
 import { normalizeImageTag, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
-import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
+import { type HostAccessPolicy, isConfined, listGrants } from '../../core/host-access/policy.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
 import type { Desired, Sandbox } from '../../core/state/desired.ts';
-import { formatStackId } from '../../core/state/stack-id.ts';
+import { formatStackId, getProjectName } from '../../core/state/stack-id.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
@@ -61,14 +61,20 @@ async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, sand
 function findReservedImage(
   { store }: Dependencies,
   policy: HostAccessPolicy,
-  { services }: Desired,
+  { services, stack: builder }: Desired,
   project: ComposeProject,
 ): string | null {
   const built = services.flatMap(({ name, image, build }) =>
     build ? [image, ...(project.services[name]?.build?.tags ?? [])] : [],
   );
   if (built.length === 0) return null;
-  const trusted = store.allApplied().filter(({ stack }) => !isConfined(policy, stack));
+  const trusted = store
+    .allApplied()
+    .filter(
+      ({ stack }) =>
+        !isConfined(policy, stack) ||
+        (getProjectName(stack) !== getProjectName(builder) && listGrants(policy, stack).length > 0),
+    );
   const images = trusted.flatMap(({ desired }) => desired.services.map(({ image }) => image));
   const reserved = [...policy.helperImages, ...images].map(normalizeImageTag);
   const image = built.map(normalizeImageTag).find((tag) => OWN_HELPER_IMAGE.test(tag) || reserved.includes(tag));

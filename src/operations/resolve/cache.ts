@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { sharePending } from '../../core/async/concurrency.ts';
-import { isConfined } from '../../core/host-access/policy.ts';
+import { isConfined, listGrants } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
@@ -77,7 +77,9 @@ export class ResolveCache {
       hostFiles.overlay,
       hostFiles.allowedDirectories,
       ...(settings.secretSchemes ?? []),
-      ...(isConfined(settings.hostAccess, stack.name) ? [settings.hostAccess.controllerPaths] : []),
+      ...(isConfined(settings.hostAccess, stack.name)
+        ? [settings.hostAccess.controllerPaths, ...listGrants(settings.hostAccess, stack.name)]
+        : []),
       state.stack.digestAliases.get(stack.name),
       // `sourceDigest` leaves out the corrections of a bundled app.
       ...(stack.layout.kind === 'app' && stack.layout.app.former ? [stack.layout.app.template.text] : []),

@@ -3,9 +3,10 @@
 import { basename, join } from 'node:path';
 import { parseEscapedProject } from '../../core/compose/project.ts';
 import { listHostAccess } from '../../core/host-access/compose-access.ts';
+import { formatGrant, type Grant, isGranted, parseGrant } from '../../core/host-access/grants.ts';
 import { describeHostAccess, type HostAccess } from '../../core/host-access/host-access.ts';
 import { listJobAccess } from '../../core/host-access/job-access.ts';
-import { HOST_ACCESS_HELP, type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
+import { HOST_ACCESS_HELP, type HostAccessPolicy, isConfined, listGrants } from '../../core/host-access/policy.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { Place } from '../../core/spec/diagnostic.ts';
@@ -15,6 +16,9 @@ import type { Finding } from './invalid-stack.ts';
 import type { Resolution } from './resolution.ts';
 
 const refuse = (summary: string): Finding => ({ code: 'HOST_ACCESS_REFUSED', summary, help: HOST_ACCESS_HELP });
+
+const suggestGrant = (stack: string, needs: Grant): string =>
+  `remove it, or add "${formatGrant(needs)}" to \`hostAccess.grants.${stack}.${needs.kind}\` in the controller's windlass.yaml`;
 
 /** The copy of a drill or rehearsal has a name that no setting lists, and its sandbox has removed all access. */
 function findPolicy({ deps: { settings }, stack, variant }: Resolution): HostAccessPolicy | null {
@@ -33,9 +37,12 @@ export function refuseHostAccess(resolution: Resolution, context: ProjectContext
   if (!policy) return;
   const volumes = (resolution.variant.private?.anonymous ?? []).map(({ name }) => name);
   const boundary = { project: context.project, folders: [context.treeDir], volumes };
+  const { name } = resolution.stack;
+  const grants = listGrants(policy, name);
   const block = (access: HostAccess, place: Place | undefined): void => {
-    if (policy.isUnknown?.(access.description)) return;
-    resolution.block({ ...refuse(describeHostAccess(access)), ...(place && { place }) });
+    if (policy.isUnknown?.(access.description) || isGranted(grants, access.needs)) return;
+    const help = access.needs ? suggestGrant(name, access.needs) : HOST_ACCESS_HELP;
+    resolution.block({ ...refuse(describeHostAccess(access)), help, ...(place && { place }) });
   };
   for (const access of listHostAccess(parseEscapedProject(model), boundary))
     block(access, resolution.sources.locate(access.key));
@@ -44,19 +51,27 @@ export function refuseHostAccess(resolution: Resolution, context: ProjectContext
     for (const access of listJobAccess([job], context.projectDir, boundary))
       block(access, file === undefined ? undefined : { file, line: 0, column: 0 });
   }
-  refuseOverlayPaths(resolution, policy);
+  refuseOverlayPaths(resolution, policy, grants);
 }
 
 /** A commit can declare a stack in any folder, so even its own folder of the overlay may hold the controller's files. */
-function refuseOverlayPaths(resolution: Resolution, { controllerPaths }: HostAccessPolicy): void {
+function refuseOverlayPaths(
+  resolution: Resolution,
+  { controllerPaths }: HostAccessPolicy,
+  grants: readonly Grant[],
+): void {
   const { overlay } = resolution.desiredFields;
   if (!overlay) return;
   const reserved = [resolution.deps.settings.stateDir, join(overlay.directory, '.git'), ...controllerPaths];
   for (const path of overlay.paths) {
     const location = join(overlay.directory, path);
+    const needs = parseGrant('paths', `${location}:rw`);
     if (reserved.some((other) => isWithin(location, other) || isWithin(other, location)))
       resolution.block(refuse(`the stack mounts ${location}, which has files of the controller or of git`));
-    else if (!isWithin(path, overlay.projectPath))
-      resolution.block(refuse(`the stack mounts ${location}, which is outside its own folder of the overlay`));
+    else if (!isWithin(path, overlay.projectPath) && !isGranted(grants, needs))
+      resolution.block({
+        ...refuse(`the stack mounts ${location}, which is outside its own folder of the overlay`),
+        help: suggestGrant(resolution.stack.name, needs),
+      });
   }
 }

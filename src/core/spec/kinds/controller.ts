@@ -434,11 +434,53 @@ const Api = Type.Object(
   { ...strict, description: 'the HTTP interface' },
 );
 
+const grantList = (pattern: string, item: string, description: string) =>
+  Type.Optional(
+    Type.Array(Type.String({ pattern, maxLength: 4096, description: item }), { maxItems: 100, description }),
+  );
+const PLAIN_PATH = '(?!.*/\\.\\.(?:[/:]|$))/[^:*\\u0000-\\u001f]*';
+
+const Grants = Type.Object(
+  {
+    paths: grantList(
+      `^${PLAIN_PATH}(?::r[ow])?$`,
+      'an absolute path without `..` or `*`, which may end with `:ro` or `:rw`',
+      'the exact host paths that it may mount, such as `/etc/localtime:ro`',
+    ),
+    devices: grantList(
+      `^(?:${PLAIN_PATH}(?::[rwm]{1,3})?|[\\w.-]+/[\\w.-]+=[\\w.:-]+|gpus)$`,
+      'a path that may end with permissions such as `:r`, a CDI name, or `gpus`',
+      'the devices that it may use, such as `/dev/dri` or `gpus`',
+    ),
+    capabilities: grantList(
+      '^[A-Za-z_]+$',
+      'the name of a capability',
+      'the capabilities that it may add, such as `NET_ADMIN`',
+    ),
+    namespaces: grantList(
+      '^(?:network|pid|ipc|uts)$',
+      '`network`, `pid`, `ipc` or `uts`',
+      "the host's namespaces that it may join: `network`, `pid`, `ipc` or `uts`",
+    ),
+    volumes: grantList(
+      '^[A-Za-z0-9][\\w.-]*$',
+      'the name of a volume on the engine',
+      'the volumes that it may use although they are not its own',
+    ),
+  },
+  { ...strict, description: 'a map of `paths`, `devices`, `capabilities`, `namespaces` and `volumes`' },
+);
+
 const HostAccess = Type.Object(
   {
-    allow: Type.Array(StackReference, {
-      description: 'the stacks that may reach the host, as NAME on any node or NAME@NODE; `[]` allows none',
-    }),
+    allow: Type.Optional(
+      Type.Array(StackReference, {
+        description: 'the stacks that may reach the host in every way, as NAME on any node or NAME@NODE',
+      }),
+    ),
+    grants: Type.Optional(
+      mapOf(StackReference, Grants, 'a map of stacks, as NAME or NAME@NODE, to the single things that each may use'),
+    ),
   },
   { ...strict, description: 'a map that refuses privileges, host paths and the like in all other stacks' },
 );
