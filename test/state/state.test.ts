@@ -62,6 +62,7 @@ const KEYS = {
     envOutlines: 'env-outline/',
     pullRequests: 'pull-request/',
     pullRequestScans: 'pull-request-scan/',
+    reportedDiagnostics: 'reported-diagnostics/',
     statusPublication: 'status-publication',
     skippedRequests: 'requests-passed-over/',
     misnamedRequests: 'requests-misnamed/',

@@ -1,10 +1,23 @@
 // Finds the real storage behind the mounts of a model that was resolved with placeholders.
-import { isSameLocation } from '../storage/location.ts';
+import { isAnonymous, isSameLocation } from '../storage/location.ts';
 import type { Use } from '../storage/uses.ts';
 
-/** A location that the baseline mounts too is the one that the service of the baseline has at that target now. */
-export function rebaseUses(live: readonly Use[], baseline: readonly Use[], proposed: readonly Use[]): readonly Use[] {
-  return proposed.map((use) => {
+/**
+ * A location that the baseline mounts too is the one that the service of the baseline has at that target now. A mount that
+ * only the rebased state has `defined` comes from a file that was not read, and stays.
+ */
+export function rebaseUses(
+  live: readonly Use[],
+  baseline: readonly Use[],
+  proposed: readonly Use[],
+  defined: readonly Use[],
+): readonly Use[] {
+  const hasTarget = (uses: readonly Use[], { service, target }: Use): boolean =>
+    uses.some((use) => use.service === service && use.target === target);
+  const hidden = live.filter(
+    (use) => !isAnonymous(use.location) && hasTarget(defined, use) && !hasTarget([...baseline, ...proposed], use),
+  );
+  const visible = proposed.map((use) => {
     const former = baseline.filter(({ location }) => isSameLocation(location, use.location));
     const real = live.find(
       ({ service, target, location }) =>
@@ -14,4 +27,5 @@ export function rebaseUses(live: readonly Use[], baseline: readonly Use[], propo
     );
     return real ? { ...use, location: real.location } : use;
   });
+  return [...visible, ...hidden];
 }

@@ -1,6 +1,8 @@
 // Says what the placeholders of a stack leave unknown.
+
 import type { RebaseFacts } from '../../core/preview/rebase-desired.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { pathWithin } from '../stack-paths.ts';
 import type { PlaceholderResolve, PlaceholderRevision } from './placeholder-resolve.ts';
 
 export interface Unknowns {
@@ -38,7 +40,9 @@ export function listUnknowns(proposed: Side, reference: EarlierSide | undefined)
   const { resolved, stack, conversions } = proposed.revision;
   const { guessed, hiddenExtends, ports } = proposed.resolve;
   const inRepository = (path: string): string =>
-    resolved.hostFiles.find((file) => file.path === path)?.repositoryPath ?? path;
+    resolved.hostFiles.find((file) => file.path === path)?.repositoryPath ??
+    (ports.hostFiles.overlay && pathWithin(ports.hostFiles.overlay, path)) ??
+    path;
   const before = new Set(reference?.resolve.ports.encrypted.values());
   const rewritten = [...ports.encrypted].flatMap(([path, text]) => (before.has(text) ? [] : path));
   const unknown = guessed.filter((path) => !rewritten.includes(path)).map(inRepository);

@@ -90,7 +90,10 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   const project = await resolved.project();
   const predicted = await predictUses(deps, evaluated, project, inherited);
   const baseline = resolved.baseline && (await predictUses(deps, evaluated, resolved.baseline, inherited));
-  const after = [...staying, ...(baseline ? rebaseUses(uses, baseline, predicted) : predicted)];
+  const after = [
+    ...staying,
+    ...(baseline ? rebaseUses(uses, baseline, predicted, listDefinedUses(desired)) : predicted),
+  ];
   const before = [...uses, ...listCoveredUses(observed, after)];
   if (compareStorage(before, after).length === 0) return { uses, findings: [] };
   const hasFolderMoved = applied !== null && applied.desired.projectDir !== desired.projectDir;
