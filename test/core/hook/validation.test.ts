@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { checkText } from '../../../src/core/spec/validate/check-document.ts';
 import { checkHookActions } from '../../../src/core/spec/validate/check-hooks.ts';
+import { readCpuMs } from '../../cpu-time.ts';
 
 const head = 'apiVersion: windlass/v1\nkind: Stack\nname: sso\nhooks:\n';
 
@@ -110,9 +111,9 @@ describe('an invalid job is rejected at load with its position', () => {
       'apiVersion: windlass/v1\nkind: Job\ncontext: http\nhttp: { url: "https://{{ vars.host }}/{{vars.path}}?a={b}" }\n';
     expect(checkText('Job', 'say.job.yaml', text).diagnostics).toEqual([]);
     const braces = `http://${'{{'.repeat(900)}`;
-    const started = performance.now();
+    const started = readCpuMs();
     expect(checkText('Job', 'say.job.yaml', text.replace(/https:[^"]*/, braces)).diagnostics).toHaveLength(1);
-    expect(performance.now() - started).toBeLessThan(1_000);
+    expect(readCpuMs() - started).toBeLessThan(1_000);
   });
 });
 

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../../src/core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
+import { readCpuMs } from '../../cpu-time.ts';
 import { type Content, type Files, listDiagnosticLines, loadFiles, readFolderFiles } from './load-files.ts';
 
 const root = join(import.meta.dirname, '../../..');
@@ -776,9 +777,9 @@ describe('a thousand stacks', () => {
 
   it('load quickly in one batch, and a reload reads only what changed', () => {
     const cache = new Map<string, unknown>();
-    const start = performance.now();
+    const start = readCpuMs();
     const first = loadFiles(many, { cache });
-    expect(performance.now() - start).toBeLessThan(6_000);
+    expect(readCpuMs() - start).toBeLessThan(6_000);
     expect([first.fleet.stacks.size, first.batches]).toEqual([1_000, 1]);
 
     const readme = loadFiles({ ...many, 'README.md': '2' }, { cache });

@@ -14,6 +14,7 @@ import {
   type StatementClaims,
   verifyStatement,
 } from '../../../src/core/trust/statement.ts';
+import { readCpuMs } from '../../cpu-time.ts';
 import {
   buildPolicy,
   DAY,
@@ -338,9 +339,9 @@ describe('the reason that a signer gives', () => {
   });
 
   it('is extracted quickly from a long run of spaces', () => {
-    const startedAtMs = Date.now();
+    const startedAtMs = readCpuMs();
     expect(extractReason(`a${' '.repeat(900_000)}b`)).toBe(`a${' '.repeat(499)}…`);
-    expect(Date.now() - startedAtMs).toBeLessThan(2_000);
+    expect(readCpuMs() - startedAtMs).toBeLessThan(2_000);
   });
 });
 

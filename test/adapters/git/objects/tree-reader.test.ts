@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { type ObjectReader, verifyObjectHash } from '../../../../src/adapters/git/objects/object-reader.ts';
 import { TreeReader } from '../../../../src/adapters/git/objects/tree-reader.ts';
+import { readCpuMs } from '../../../cpu-time.ts';
 import { catchFault, treeBytes } from '../fixture.ts';
 
 const BLOB = '1'.repeat(40);
@@ -109,9 +110,9 @@ describe('a hostile tree is refused, with its reason', () => {
         ['40000', 'b', oid],
       ]);
     }
-    const startedAt = performance.now();
+    const startedAt = readCpuMs();
     expect((await catchFault(new TreeReader(objects).list('c', oid))).message).toContain('more than 200000 files');
-    expect(performance.now() - startedAt).toBeLessThan(5_000);
+    expect(readCpuMs() - startedAt).toBeLessThan(5_000);
   });
 
   test('too many files', async () => {
