@@ -1,12 +1,15 @@
 // Runs generated histories against the built program. docs/design/testing.md describes the variables.
 import { afterAll, it } from 'vitest';
 import { parseSeeds } from '../simulation/seeds.ts';
+import { createProjectVariant } from './generated-project.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
+import { SHOP_VARIANT } from './shop/variant.ts';
 
 /** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, a restore and a rollback. */
 const VARIANTS = [
-  { nodes: 2, variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
-  { nodes: 1, variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
+  { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '' },
+  { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
 ] as const;
 
 const shrinks = Boolean(process.env.WINDLASS_SHRINK);
@@ -14,14 +17,14 @@ const keepsFailure = Boolean(process.env.WINDLASS_KEEP);
 const hasSelection = VARIANTS.some(({ variable }) => process.env[variable]);
 const outcomes: Outcome[] = [];
 
-for (const { nodes, variable, byDefault } of VARIANTS) {
+for (const { subject, variant, variable, byDefault } of VARIANTS) {
   const text = hasSelection ? process.env[variable] : byDefault;
   for (const seed of text ? parseSeeds(variable, text) : [])
     it.concurrent(
-      `seed ${seed} on ${nodes === 1 ? 'one node' : 'two nodes'} keeps the guarantees`,
+      `seed ${seed} on ${subject} keeps the guarantees`,
       async () => {
         const startMs = performance.now();
-        const outcome = await runHistory({ seed, nodes, shrinks, keepsFailure });
+        const outcome = await runHistory(variant, { seed, shrinks, keepsFailure });
         const { failure } = outcome;
         outcomes.push(outcome);
         const seconds = Math.round((performance.now() - startMs) / 1000);

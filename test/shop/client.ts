@@ -51,7 +51,7 @@ export class ShopClient {
   }
 
   /** Returns the numbers of the stored rows or files. Throws if the shop does not answer. */
-  async list(kind: 'orders' | 'uploads' = 'orders'): Promise<number[]> {
+  async list(kind: 'orders' | 'uploads' | 'shipped' = 'orders'): Promise<number[]> {
     return (await this.#call('GET', `/${kind}`)).map(Number);
   }
 

@@ -22,12 +22,13 @@ export async function waitFor<T>(
   expectation: string,
   probe: () => Promise<T | false | null | undefined>,
   boundMs = BOUND_MS,
+  pollMs = POLL_MS,
 ): Promise<T> {
   const deadline = performance.now() + boundMs;
   while (performance.now() < deadline) {
     const result = await probe();
     if (result) return result;
-    await sleep(POLL_MS);
+    await sleep(pollMs);
   }
   throw new Violation(guarantee, `expected within ${boundMs / 1000} s: ${expectation}`);
 }

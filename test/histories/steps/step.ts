@@ -52,7 +52,7 @@ export async function expectHead(scene: Scene, circumstances: Circumstances = {}
 }
 
 /** Runs a command on the controller's host, and repeats it while the controller has locked the stack. */
-export function runCommand({ windlass }: World, ...args: readonly string[]): Promise<Output> {
+export function runCommand({ windlass }: Pick<World, 'windlass'>, ...args: readonly string[]): Promise<Output> {
   return waitFor('G5', `windlass ${args[0]} gets the stack's lock`, async () => {
     const output = await windlass.tryCommand(...args);
     return output.code !== LOCK_HELD && output;

@@ -1,0 +1,95 @@
+// The steps that push commits to the shop, good and bad, and those that take them back.
+import { requireSuccess, runCommand } from '../steps/step.ts';
+import type { Defect } from './release.ts';
+import { CHANGES, type Change, isReady, push, pushAny, type Step, waitForMoment } from './step.ts';
+
+const WEIGHTS: Partial<Record<Change, number>> = { 'release with a migration': 4, 'convert the database files': 4 };
+
+/** The commits in which each defect may arrive. */
+const DEFECTS: Record<Defect, { readonly weight: number; readonly changes: readonly Change[] }> = {
+  'failing migration': { weight: 4, changes: ['release with a migration', 'change the app and the database'] },
+  'crashing app': { weight: 5, changes: ['release', 'release with a migration'] },
+  'crashing worker': { weight: 1, changes: ['release', 'release with a migration'] },
+  'database typo': { weight: 5, changes: ['tune the database', 'change the app and the database'] },
+  'proxy typo': { weight: 1, changes: ['edit the proxy'] },
+  'failing conversion': { weight: 2, changes: ['convert the database files'] },
+  'failing build': { weight: 1, changes: ['change the app and the database'] },
+  'invalid file': { weight: 1, changes: ['release'] },
+};
+
+const changeSteps = (Object.keys(CHANGES) as Change[]).map(
+  (change): Step => ({
+    name: change,
+    weight: WEIGHTS[change] ?? 2,
+    isPossible: isReady,
+    async run(scene) {
+      await push(scene, change);
+      await scene.judge.expectReady();
+    },
+  }),
+);
+
+const defectSteps = Object.entries(DEFECTS).map(
+  ([defect, { weight, changes }]): Step => ({
+    name: defect,
+    weight,
+    isPossible: isReady,
+    async run(scene, choices) {
+      const { model, judge, note } = scene;
+      const change = choices.pick(changes);
+      const oldApp = await judge.identifyApp();
+      note(change);
+      await push(scene, change, defect as Defect);
+      model.phase = (await judge.expectFailure(oldApp)) ? 'contained' : 'down';
+    },
+  }),
+);
+
+const cureSteps = ['fix', 'revert'].map(
+  (name): Step => ({
+    name,
+    weight: 8,
+    isPossible: (model) => !isReady(model),
+    async run({ model, world, judge }) {
+      await judge.requireLimitedAttempts();
+      await world.commit(name === 'fix' ? { ...world.head.release, defect: null } : judge.lastGood.release, name);
+      await judge.expectReady();
+      model.phase = 'ready';
+    },
+  }),
+);
+
+export const COMMIT_STEPS: readonly Step[] = [
+  ...changeSteps,
+  ...defectSteps,
+  ...cureSteps,
+  {
+    name: 'push twice',
+    weight: 3,
+    isPossible: isReady,
+    async run(scene, choices) {
+      await pushAny(scene, choices);
+      await waitForMoment(scene, choices);
+      await push(scene, 'release with a migration');
+      await scene.judge.expectReady();
+    },
+  },
+  {
+    name: 'release, roll back and resume',
+    weight: 2,
+    isPossible: isReady,
+    async run(scene, choices) {
+      const { world, judge, note } = scene;
+      const { release } = world.head;
+      const change = choices.pick(['release with a migration', 'change the app and the database']);
+      note(change);
+      await push(scene, change);
+      await judge.expectReady();
+      requireSuccess(await runCommand(world, 'rollback', world.stack, '--yes'));
+      await judge.expectRollback();
+      await judge.expectService(release);
+      requireSuccess(await runCommand(world, 'resume', world.stack));
+      await judge.expectReady();
+    },
+  },
+];

@@ -1,0 +1,97 @@
+// The steps in which something happens to the shop's containers, to its controller or to a backup.
+import { Violation } from '../judges/violation.ts';
+import { requireSuccess, runCommand } from '../steps/step.ts';
+import { getService, isRunning } from '../system/engine.ts';
+import { run } from '../system/run.ts';
+import { BACKUP_OBSTACLE } from './release.ts';
+import { isReady, type Model, pushAny, type Scene, type Step, waitForMoment } from './step.ts';
+
+/** Each heal within an hour doubles the delay of the next. */
+const MAX_INCIDENTS = 3;
+const ACTIONS = { stop: ['stop'], kill: ['kill'], remove: ['rm', '--force'] };
+
+const allowsIncident = (model: Model): boolean => isReady(model) && model.incidents < MAX_INCIDENTS;
+const listServers = ({ judge }: Scene): string[] => [judge.lastGood.release.database, 'app', 'worker', 'proxy'];
+
+async function disturb(scene: Scene, action: keyof typeof ACTIONS, services: readonly string[]): Promise<void> {
+  const { model, world, note } = scene;
+  note(`${action} ${services.join(', ')}`);
+  model.incidents++;
+  const victims = (await world.listContainers()).filter((container) => services.includes(getService(container)));
+  await run(['docker', ...ACTIONS[action], ...victims.map(({ Id }) => Id)], world.folder);
+}
+
+async function expectHeal(scene: Scene): Promise<void> {
+  const { model, world, judge } = scene;
+  await judge.waitForStatus('G5', 'all servers run again', async () => {
+    const running = (await world.listContainers()).filter(isRunning).map(getService);
+    return listServers(scene).every((service) => running.includes(service));
+  });
+  await (isReady(model) ? judge.expectReady() : judge.expectService(judge.lastGood.release));
+}
+
+export const INCIDENT_STEPS: readonly Step[] = [
+  {
+    name: 'lose a container',
+    weight: 4,
+    isPossible: allowsIncident,
+    async run(scene, choices) {
+      await disturb(scene, choices.pick(['stop', 'kill', 'remove']), [choices.pick(listServers(scene))]);
+      await expectHeal(scene);
+    },
+  },
+  {
+    name: 'lose the proxy while a commit is broken',
+    weight: 2,
+    isPossible: ({ phase, incidents }) => phase === 'contained' && incidents < MAX_INCIDENTS,
+    async run(scene, choices) {
+      await disturb(scene, choices.pick(['stop', 'remove']), ['proxy']);
+      await expectHeal(scene);
+    },
+  },
+  {
+    name: 'outage without a controller',
+    weight: 5,
+    isPossible: allowsIncident,
+    async run(scene, choices) {
+      const { world, judge } = scene;
+      const servers = listServers(scene);
+      await world.windlass.kill();
+      await disturb(scene, choices.pick(['kill', 'remove']), choices.chance(0.5) ? servers : servers.slice(0, 1));
+      const hasCommit = choices.chance(0.6);
+      if (hasCommit) await pushAny(scene, choices);
+      world.windlass.start();
+      await (hasCommit ? judge.expectReady() : expectHeal(scene));
+    },
+  },
+  {
+    name: 'kill the controller in a deploy',
+    weight: 5,
+    isPossible: isReady,
+    async run(scene, choices) {
+      const { world, judge } = scene;
+      await pushAny(scene, choices);
+      await waitForMoment(scene, choices);
+      await world.windlass.kill();
+      world.windlass.start();
+      await judge.expectReady();
+    },
+  },
+  {
+    name: 'back up in maintenance mode',
+    weight: 3,
+    isPossible: isReady,
+    async run({ world, judge, note }, choices) {
+      await world.commit({ ...world.head.release, hasBackupHooks: true }, 'Back up in maintenance mode');
+      await judge.expectReady();
+      const { Id } = (await world.findContainer('app'))!;
+      const fails = choices.chance(0.6);
+      note(fails ? 'which fails' : 'which succeeds');
+      await run(['docker', 'exec', Id, ...(fails ? ['touch'] : ['rm', '-f']), BACKUP_OBSTACLE], world.folder);
+      const output = await runCommand(world, 'backup', world.stack);
+      if (!fails) requireSuccess(output);
+      else if (output.code === 0) throw new Violation('G6', 'the backup succeeded although its hook failed');
+      await judge.expectReady();
+    },
+  },
+];

@@ -1,0 +1,142 @@
+// Judges the shop by what its client, its worker and its database have seen.
+import { isIdle } from '../judges/judge.ts';
+import { type Guarantee, Violation, waitFor } from '../judges/violation.ts';
+import { findCondition, type StackStatus } from '../system/windlass.ts';
+import { ATTEMPTS, type Defect, getAttemptMark, type Release } from './release.ts';
+import type { ShopWorld, Version } from './world.ts';
+
+/** A step may build, migrate and start five services twice. This is still far below the deploy's ten minutes. */
+const BOUND_MS = 240_000;
+/** nginx needs a second to find a new container, and the worker two to reconnect. */
+const ANSWER_MS = 30_000;
+const POLL_MS = 500;
+
+/** These end a deploy before it has migrated the data or replaced the app. */
+const EARLY_DEFECTS: readonly (Defect | null)[] = ['invalid file', 'failing build', 'failing migration'];
+
+const isTrue = (status: StackStatus, type: string): boolean => findCondition(status, type)?.status === 'True';
+const isRolledBack = (status: StackStatus): boolean => findCondition(status, 'Ready')?.reason === 'RolledBack';
+
+/** Whether the docs promise that the old app serves although this release fails. */
+const keepsOldApp = ({ defect, isStartFirst }: Release): boolean =>
+  EARLY_DEFECTS.includes(defect) || defect === 'failing conversion' || (defect === 'crashing app' && isStartFirst);
+
+export class ShopJudge {
+  readonly #world: ShopWorld;
+  /** The last time that the stack was Ready: its version, the number of commits, and the highest schema. */
+  #last: { readonly version: Version; readonly commits: number; readonly schema: number } | undefined;
+
+  constructor(world: ShopWorld) {
+    this.#world = world;
+  }
+
+  get lastGood(): Version {
+    return this.#last!.version;
+  }
+
+  waitForStatus(guarantee: Guarantee, expectation: string, test: (status: StackStatus) => boolean | Promise<boolean>) {
+    const probe = async () => {
+      const status = await this.#world.readStatus();
+      return status && (await test(status)) && status;
+    };
+    return waitFor(guarantee, expectation, probe, BOUND_MS, POLL_MS);
+  }
+
+  /** Requires that the newest commit becomes Ready, and that the shop then works. */
+  async expectReady(): Promise<void> {
+    const world = this.#world;
+    const { commit, release } = world.head;
+    await this.waitForStatus('G5', `the stack is Ready at ${commit.slice(0, 7)}`, (status) => {
+      const ready = findCondition(status, 'Ready');
+      if (ready?.revision !== commit || !isIdle(status)) return false;
+      if (isTrue(status, 'Stalled') && commit !== this.#last?.version.commit)
+        throw new Violation('G5', `a good commit has stalled: ${ready.message}`);
+      return ready.status === 'True';
+    });
+    await this.expectService(release);
+    await this.#requireNoOldWorker();
+    this.#last = { version: world.head, commits: world.versions.length, schema: world.findHighest('schema') };
+  }
+
+  /** Requires that this release takes an order through the proxy, has all earlier ones, and runs its worker. */
+  async expectService({ version }: Release): Promise<void> {
+    const { client } = this.#world;
+    const expect = <T>(expectation: string, probe: () => Promise<T | false>): Promise<T> =>
+      waitFor<T>('G6', expectation, () => probe().catch(() => false), ANSWER_MS, POLL_MS);
+    await expect(`version ${version} answers through the proxy`, async () => (await client.readVersion()) === version);
+    await expect('the shop takes an order', () => client.write());
+    for (const kind of ['orders', 'uploads'] as const) {
+      const missing = await expect(`the shop lists its ${kind}`, () => client.listMissing(kind));
+      if (missing.length > 0) throw new Violation('G2', `acknowledged ${kind} are gone: ${missing.join(', ')}`);
+    }
+    const order = client.acknowledged.at(-1)!;
+    await expect('the worker ships the order', async () => (await client.list('shipped')).includes(order));
+  }
+
+  /**
+   * Requires that the defect of the newest commit is reported and contained. Returns whether the last good version
+   * serves. `oldApp` is what `identifyApp` returned before the commit.
+   */
+  async expectFailure(oldApp: string): Promise<boolean> {
+    const { commit, release } = this.#world.head;
+    const { defect } = release;
+    await this.waitForStatus('G6', `the defect "${defect}" is reported`, (status) => {
+      const ready = findCondition(status, 'Ready');
+      return ready?.revision === commit && ready.status === 'False';
+    });
+    if (defect !== 'invalid file' && defect !== 'failing build') {
+      if (release.rollsBack) await this.expectRollback();
+      else if (keepsOldApp(release)) await this.#expectStall(release);
+      else return false;
+    }
+    await this.expectService(this.lastGood.release);
+    if (keepsOldApp(release) && (await this.identifyApp()) !== oldApp)
+      throw new Violation('G5', 'the old app was stopped or replaced, although it should have kept serving');
+    return true;
+  }
+
+  expectRollback(): Promise<StackStatus> {
+    return this.waitForStatus(
+      'G5',
+      'the stack is rolled back and healthy',
+      (status) => isRolledBack(status) && isIdle(status) && isTrue(status, 'Healthy'),
+    );
+  }
+
+  /** Returns a text that changes whenever the app is restarted or replaced. */
+  async identifyApp(): Promise<string> {
+    const app = await this.#world.findContainer('app');
+    return app ? `${app.Id} ${(await this.#world.engine.get(`/containers/${app.Id}/json`)).State.StartedAt}` : '';
+  }
+
+  /** Requires that the newest commit has not been tried more often than the stack allows. */
+  async requireLimitedAttempts(): Promise<void> {
+    const { release } = this.#world.head;
+    const database = keepsOldApp(release) && (await this.#world.findContainer(release.database));
+    const log = database ? await this.#world.engine.readLog(database) : '';
+    const { size } = new Set(log.match(new RegExp(`${getAttemptMark(release)}\\w+`, 'g')));
+    if (size > ATTEMPTS) throw new Violation('G5', `the ${release.defect} got ${size} attempts, not ${ATTEMPTS}`);
+  }
+
+  async #expectStall({ defect }: Release): Promise<void> {
+    await this.waitForStatus('G5', `the retries of the ${defect} end`, async (status) => {
+      await this.requireLimitedAttempts();
+      return isTrue(status, 'Stalled') && isIdle(status);
+    });
+  }
+
+  /** A worker that a hook has stopped may meet a newer schema only if the deploy failed after its migration. */
+  async #requireNoOldWorker(): Promise<void> {
+    const { versions, client } = this.#world;
+    const { commits = 0, schema = 0 } = this.#last ?? {};
+    const isPromised = versions
+      .slice(commits)
+      .every(
+        ({ release: { migration, defect } }) => migration === 'hook' && (!defect || EARLY_DEFECTS.includes(defect)),
+      );
+    if (!isPromised) return;
+    const old = (await client.readWorkerLog()).find((run) => run.foundSchema > Math.max(schema, run.ownSchema));
+    if (old)
+      throw new Violation('G4', `version ${old.version} of the worker ran after the migration to ${old.foundSchema}`);
+  }
+}
