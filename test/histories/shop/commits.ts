@@ -3,7 +3,7 @@ import { requireSuccess, runCommand } from '../steps/step.ts';
 import type { Defect } from './release.ts';
 import { CHANGES, type Change, isReady, push, pushAny, type Step, waitForMoment } from './step.ts';
 
-const WEIGHTS: Partial<Record<Change, number>> = { 'release with a migration': 4, 'convert the database files': 4 };
+const WEIGHTS: Partial<Record<Change, number>> = { 'release with a migration': 7, 'convert the database files': 5 };
 
 /** The commits in which each defect may arrive. */
 const DEFECTS: Record<Defect, { readonly weight: number; readonly changes: readonly Change[] }> = {
@@ -48,7 +48,7 @@ const defectSteps = Object.entries(DEFECTS).map(
 const cureSteps = ['fix', 'revert'].map(
   (name): Step => ({
     name,
-    weight: 8,
+    weight: name === 'fix' ? 12 : 6,
     isPossible: (model) => !isReady(model),
     async run({ model, world, judge }) {
       await judge.requireLimitedAttempts();

@@ -43,7 +43,7 @@ export const SHOP_VARIANT: Variant<Step> = {
   createRun(seed, note) {
     const world = new ShopWorld();
     const scene: Scene = { model: { phase: 'ready', incidents: 0 }, world, judge: new ShopJudge(world), note };
-    const isTakeover = seed % 3 === 0;
+    const isTakeover = seed % 2 === 0;
     const whileWriting = (work: Promise<void>): Promise<void> => {
       world.client.start(PAUSE_MS);
       return work.finally(() => world.client.stop());
