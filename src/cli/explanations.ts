@@ -57,6 +57,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'a plain Compose file contains a secret reference, which is resolved only under `vars:` in stack.yaml',
   MOUNT_IN_REMOTE_CACHE: "a remote Compose file mounts a relative path, so its data lands in Compose's cache",
   REFERENCE_REMOTE: 'a Compose file refers to remote content, whose changes Windlass cannot detect',
+  REF_NOT_RESOLVED: 'a runtime reference stands where nothing resolves it, so a container would get it as text',
   REF_INVALID: 'a runtime reference must have the form `ref+<scheme>://<path>`',
   REF_SCHEME_UNKNOWN: 'a runtime reference has an unknown scheme',
   REQUEST_INVALID: 'a request is invalid, for example in its name, times or target, and will never run',

@@ -60,6 +60,19 @@ export function checkRuntimeRefPath({ scheme, path }: Ref): readonly string[] | 
   return isKnown ? null : known;
 }
 
+const RUNTIME_REF_START = new RegExp(`ref\\+(?:${RUNTIME_SCHEMES.join('|')})://`);
+
+/** Returns a warning if `text`, which a container gets as it is, contains a runtime reference. */
+export function checkLiteralText(text: string, path: readonly (string | number)[]) {
+  const start = RUNTIME_REF_START.exec(text)?.[0];
+  if (start === undefined) return null;
+  return {
+    code: 'REF_NOT_RESOLVED',
+    summary: `${path.join('.')} contains a ${start} reference, which the container gets as text`,
+    help: 'write the value itself, or make the reference the whole value of a variable in the `environment` of a job or an `exec`',
+  } as const;
+}
+
 export function isSecretRef(text: string): boolean {
   const ref = parseRef(text);
   return ref !== null && ref.path !== '' && isSecretScheme(ref.scheme);

@@ -1,10 +1,10 @@
-// Finds a stack's references to external secret stores, refreshes their values, and reports those that stay unresolved.
+// Finds a stack's references to external secret stores, refreshes their values, and reports any reference that stays unresolved.
 import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { withoutUnset } from '../../core/render/interpolation.ts';
 import { encodeToken } from '../../core/render/secrets/token.ts';
-import { parseRef, toStoreRef } from '../../core/spec/ref.ts';
+import { checkLiteralText, parseRef, toStoreRef } from '../../core/spec/ref.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -70,9 +70,13 @@ export async function refreshStoreSecrets(
 export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, variables: object): void {
   const configured = resolution.deps.settings.secretSchemes ?? [];
   const pattern = new RegExp(`(?<![\\w+.-])(${[...configured, ...COMMON_SCHEMES].join('|')})://`);
-  if (!pattern.test(model + JSON.stringify(variables))) return;
+  const text = model + JSON.stringify(variables);
+  if (!pattern.test(text) && !checkLiteralText(text, [])) return;
   const { services, configs, secrets } = parseProject(model);
   const search = (value: unknown, path: readonly string[]): void => {
+    const isExtension = path[2]?.startsWith('x-');
+    const runtimeRef = typeof value === 'string' && !isExtension && checkLiteralText(value, path);
+    if (runtimeRef) resolution.warn(runtimeRef);
     const scheme = typeof value === 'string' ? pattern.exec(value)?.[1] : undefined;
     if (scheme !== undefined)
       resolution.warn({
@@ -91,7 +95,7 @@ export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, v
 /** Plans and deploys show these, although they leave the other warnings of a resolve to `validate`. */
 export function listSecretWarnings({ diagnostics }: Resolution): Pick<Desired, 'secretWarnings'> {
   const secretWarnings = diagnostics
-    .filter(({ code }) => code === 'SECRET_NOT_OPENED' || code === 'SECRET_STORE_FAILED')
+    .filter(({ code }) => ['SECRET_NOT_OPENED', 'SECRET_STORE_FAILED', 'REF_NOT_RESOLVED'].includes(code))
     .map(({ summary, help }) => `${summary}; ${help}`);
   return secretWarnings.length === 0 ? {} : { secretWarnings };
 }

@@ -4,7 +4,7 @@ import type { ValidateFunction } from 'ajv/dist/2020.js';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../diagnostic.ts';
 import { checkJobDocument } from '../kinds/job.ts';
 import { API_VERSION, type DocumentByKind, getJsonSchema, KINDS, type Kind } from '../kinds/registry.ts';
-import { checkRuntimeRefPath, parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES } from '../ref.ts';
+import { checkLiteralText, checkRuntimeRefPath, parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES } from '../ref.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { type Parsed, type Path, parseDocument } from '../yaml.ts';
 import { describeValue, formatShortValue } from './format-value.ts';
@@ -102,6 +102,21 @@ function checkRefs(parsed: Parsed): Diagnostic[] {
   return problems;
 }
 
+/** Finds the runtime references in a job or an `exec` that a hook would not resolve. */
+function checkCommandRefs(kind: Kind, parsed: Parsed): Diagnostic[] {
+  const warnings: Diagnostic[] = [];
+  forEachString(parsed.value, (text, path) => {
+    const execAt = path[0] === 'hooks' ? path.indexOf('exec') : -1;
+    if (kind !== 'Job' && execAt < 0) return;
+    const key = String(path[execAt + 1]);
+    const isLiteral =
+      key === 'environment' ? parseRef(text) === null : ['command', 'entrypoint', 'script'].includes(key);
+    const warning = isLiteral && checkLiteralText(text, path);
+    if (warning) warnings.push({ ...warning, severity: 'warning', place: parsed.place(path) });
+  });
+  return warnings;
+}
+
 function checkHeader(kind: Kind, parsed: Parsed): Diagnostic[] {
   const { value } = parsed;
   if (typeof value !== 'object' || value === null || Array.isArray(value))
@@ -178,7 +193,7 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
         place:
           key === '' ? parsed.place([]) : index === undefined ? parsed.place([key], 'key') : parsed.place([key, index]),
       });
-  const all = sortDiagnostics(problems);
+  const all = sortDiagnostics([...problems, ...checkCommandRefs(kind, parsed)]);
   return {
     value: hasErrors(all) ? null : (parsed.value as DocumentByKind[K]),
     raw: parsed.value,
