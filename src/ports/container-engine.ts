@@ -1,6 +1,7 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
 import type { Writable } from 'node:stream';
+import type { FileDigest, FileDigests } from '../core/images/hidden-files.ts';
 import type { Endpoint } from '../core/render/endpoint.ts';
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
@@ -165,6 +166,13 @@ export interface ContainerEngine {
   readImageDefaults(image: string, signal: AbortSignal): Promise<ImageDefaults>;
   /** Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not exist. */
   digestImageContent(id: string, signal: AbortSignal): Promise<string | null>;
+  /** Hashes the regular files in a folder of a local image, up to 512 MiB. Make one call at a time for each `stack`. */
+  digestImageFiles(
+    input: { readonly image: string; readonly folder: string; readonly stack: string },
+    signal: AbortSignal,
+  ): Promise<FileDigests>;
+  /** Hashes a file as a container sees it, running or not. Null if there is no such regular file. */
+  digestFile(id: string, path: string, signal: AbortSignal): Promise<FileDigest | null>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
   /** Streams an image without its tags, as `docker save` does. */
   saveImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;

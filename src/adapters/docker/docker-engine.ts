@@ -40,6 +40,7 @@ import { readUsage } from './container-usage.ts';
 import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { execInContainer, killMarkedInContainer } from './exec.ts';
+import { digestFile, digestImageFiles } from './file-digests.ts';
 import { pullImage } from './image-pull.ts';
 import {
   digestImageContent,
@@ -318,6 +319,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
     readImageDefaults: (image, signal) => readImageDefaults(client, image, signal),
     digestImageContent: (id, signal) => digestImageContent(client, id, signal),
+    digestImageFiles: (input, signal) => digestImageFiles(client, input, signal),
+    digestFile: (id, path, signal) => digestFile(client, id, path, signal),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
     saveImage: (id, signal) => saveImage(client, id, signal),
     loadImage: (image, signal) => loadImage(client, image, signal),

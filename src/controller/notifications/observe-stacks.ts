@@ -112,6 +112,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
       const content = { ...describeStack(stack, 'update available'), reason, message };
       notices.push({ content: { ...content, level: 'info', topic: 'image' }, coveredBy: [] });
     }
+    if (reason === 'ImageFilesHidden')
+      notices.push({
+        content: { ...describe('a volume hides new files'), level: 'warning', topic: 'image' },
+        coveredBy: [],
+      });
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

@@ -53,6 +53,7 @@ export type EventReason =
   | 'StatusPublishFailed'
   | 'SafetyArchive'
   | 'ScaledByHand'
+  | 'ImageFilesHidden'
   | 'SecretNotRead'
   | 'SecretRemoved'
   | 'SecretRevealed'

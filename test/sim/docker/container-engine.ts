@@ -388,6 +388,9 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         const found = engine.images.has(id) ? id : engine.imageId(id);
         return found === null ? null : (world.builtContents.get(found) ?? found);
       }),
+    // Simulated images have no files.
+    digestImageFiles: async () => new Map(),
+    digestFile: async () => null,
     tagImage: (id, reference, signal) =>
       call({ method: 'tagImage', mutating: true, target: reference, signal }, () => {
         const image = engine.images.get(id);

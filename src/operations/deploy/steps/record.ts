@@ -7,6 +7,7 @@ import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts'
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
+import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { recordSettled } from '../../reconcile/health-record.ts';
@@ -93,7 +94,9 @@ export function record(run: DeployRun): Step<DeployTarget> {
         ctx.note(message);
         publishEvent(run.deps, { stack: payload.stack, level: 'warning', reason: 'SecretNotRead', message, revision });
       }
-      store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
+      const after = buildAppliedRecord(run, evaluated, health.roles);
+      if (before) await warnAboutHiddenFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { before, after }, ctx);
+      store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
       if (operation === 'update' || operation === 'scale') deleteOutdatedRollback(state, evaluated);
