@@ -46,6 +46,14 @@ export function listDeclaredActions(
   return { listed: [...declared, ...dumps], diagnostics: [] };
 }
 
+/** Declares the phases in which a stack's own `dump` and `restore` jobs run, so that these are checked like hooks. */
+export function withBackupJobs(stack: LoadedStack): LoadedStack {
+  const { dump, restore } = stack.backup ?? {};
+  if (!dump && !restore) return stack;
+  const replays = [...(stack.hooks['post_restore'] ?? []), ...(restore ?? []).map((job) => ({ job }))];
+  return { ...stack, hooks: { pre_backup: [], ...stack.hooks, post_restore: replays } };
+}
+
 /** Renders all phases and returns their diagnostics. An error that several phases share is reported once. */
 export const checkRenderedHooks = (stack: LoadedStack, fleet: StacksByName): readonly Diagnostic[] =>
   sortDiagnostics(

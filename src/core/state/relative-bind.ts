@@ -5,17 +5,12 @@ import type { Desired } from './desired.ts';
 
 /** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */
 export function locateBindSource(
-  {
-    projectDir,
-    overlay,
-    privatePaths = {},
-    sandbox,
-  }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths' | 'sandbox'>,
+  { projectDir, overlay, privatePaths = {} }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths'>,
   source: string,
 ): string {
   const path = resolve(projectDir, source);
   const [original, copy] = Object.entries(privatePaths).find(([folder]) => isWithin(path, folder)) ?? [];
-  if (original !== undefined && (isAbsolute(source) || sandbox)) return copy + path.slice(original.length);
+  if (original !== undefined) return copy + path.slice(original.length);
   if (isAbsolute(source)) return source;
   if (overlay) {
     const location = resolve(overlay.directory, overlay.projectPath, source);

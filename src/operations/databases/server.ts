@@ -100,6 +100,13 @@ export class DatabaseServer {
         await this.#query({ script: this.#recipe.scripts.ready, code: 'REPLAY_FAILED', action: 'connect to' });
         return;
       } catch (error) {
+        if (error instanceof Fault && error.data['status'] === 409) {
+          const log = await Array.fromAsync(
+            this.deps.engine.logs(this.containerId, { tail: MAX_OUTPUT_LINES, signal: this.#signal }),
+            ({ text }) => text,
+          );
+          throw this.#createFault({ code: 'REPLAY_FAILED', action: 'connect to' }, 'its container has stopped', log);
+        }
         if (!(error instanceof Fault && error.data['exitCode'] !== undefined) || clock.nowMs() > untilMs) throw error;
         if (error.data['exitCode'] === 127) throw error;
       }

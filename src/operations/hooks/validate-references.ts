@@ -1,9 +1,10 @@
 // Validates the services, networks and volumes that hooks and jobs refer to against the resolved Compose project.
+
 import { flattenActions, type HookAction } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
-import { checkRenderedHooks, renderHooks } from '../../core/render/hooks.ts';
+import { checkRenderedHooks, renderHooks, withBackupJobs } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnostics } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
@@ -19,14 +20,6 @@ const cache = new WeakMap<
   Desired,
   { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
-
-/** Declares the phases in which a stack's own `dump` and `restore` jobs run, so that these are validated too. */
-function withBackupJobs(stack: LoadedStack): LoadedStack {
-  const { dump, restore } = stack.backup ?? {};
-  if (!dump && !restore) return stack;
-  const replays = [...(stack.hooks['post_restore'] ?? []), ...(restore ?? []).map((job) => ({ job }))];
-  return { ...stack, hooks: { pre_backup: [], ...stack.hooks, post_restore: replays } };
-}
 
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function validateHooks(

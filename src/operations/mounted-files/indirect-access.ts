@@ -12,6 +12,7 @@ import type { Desired, Sandbox } from '../../core/state/desired.ts';
 import { formatStackId, getProjectName } from '../../core/state/stack-id.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { findBootTarget } from '../resolve/boot-target.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
 import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mounts.ts';
 
@@ -39,7 +40,7 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   let problem: string | null = null;
   // The original of a copy has passed the rules of its own name.
   if (planned.desired.sandbox) problem = await findSandboxEscape(deps, planned, planned.desired.sandbox);
-  else if (isConfined(policy, name)) {
+  else if (isConfined(policy, findBootTarget(deps, name, deps.source.variant?.(planned.snapshot.revision.commit)))) {
     const project = await planned.readProject();
     problem = findReservedImage(deps, policy, planned.desired, project) ?? (await findLink(deps, planned, project));
   }

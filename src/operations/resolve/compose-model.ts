@@ -105,6 +105,15 @@ async function runCompose(
     });
     resolution.desiredFields = { ...resolution.desiredFields, privatePaths: Object.fromEntries(paths) };
   }
+  if (variant.enclosed || variant.isolated) {
+    // The restored folders stay where they were staged, and a job must find them there too.
+    const staged = Object.entries(variant.generation?.folders ?? {}).map(([path, to]) => [
+      join(treeDir, path),
+      resolve(treeDir, to),
+    ]);
+    const privatePaths = { ...resolution.desiredFields.privatePaths, ...Object.fromEntries(staged) };
+    resolution.desiredFields = { ...resolution.desiredFields, privatePaths };
+  }
   const stripped = variant.enclosed
     ? encloseModel(resolution, relocated ?? output, scratch)
     : (withoutPorts(relocated ?? output, variant) ?? relocated);

@@ -1,7 +1,9 @@
 // The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
-import { join, resolve } from 'node:path';
+
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
+import { getTreeDir } from '../stack-paths.ts';
+import { findBootTarget } from './boot-target.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -22,16 +24,11 @@ export function encloseModel(resolution: Resolution, model: string, scratch: Scr
       summary: `the stack cannot be isolated: ${replaceScratch(obstacle, scratch, treeDir)}`,
       help: 'move those files into the repository',
     });
-  // The restored folders stay where they were staged, and a job must find them there too.
-  const staged = Object.entries(variant.generation?.folders ?? {}).map(([path, to]) => [
-    join(treeDir, path),
-    resolve(treeDir, to),
-  ]);
+  const stagingTree = getTreeDir(deps.settings.stateDir, findBootTarget(deps, stack.name, variant));
   resolution.desiredFields = {
     ...resolution.desiredFields,
-    privatePaths: { ...resolution.desiredFields.privatePaths, ...Object.fromEntries(staged) },
     sandbox: {
-      folders: [treeDir, getDecryptedDir(deps.settings.stateDir, stack.name)],
+      folders: [...new Set([treeDir, stagingTree]), getDecryptedDir(deps.settings.stateDir, stack.name)],
       omitted,
       images,
       ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),

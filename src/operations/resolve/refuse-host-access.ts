@@ -11,6 +11,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { Place } from '../../core/spec/diagnostic.ts';
 import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
+import { findBootTarget } from './boot-target.ts';
 import type { StagedInputs } from './inputs/stage-inputs.ts';
 import type { Finding } from './invalid-stack.ts';
 import type { Resolution } from './resolution.ts';
@@ -21,8 +22,9 @@ const suggestGrant = (stack: string, needs: Grant): string =>
   `remove it, or add "${formatGrant(needs)}" to \`hostAccess.grants.${stack}.${needs.kind}\` in the controller's windlass.yaml`;
 
 /** The copy of a drill or rehearsal has a name that no setting lists, and its sandbox has removed all access. */
-function findPolicy({ deps: { settings }, stack, variant }: Resolution): HostAccessPolicy | null {
-  return !variant.enclosed && isConfined(settings.hostAccess, stack.name) ? settings.hostAccess : null;
+function findPolicy({ deps, stack, variant }: Resolution): HostAccessPolicy | null {
+  const { hostAccess } = deps.settings;
+  return !variant.enclosed && isConfined(hostAccess, findBootTarget(deps, stack.name, variant)) ? hostAccess : null;
 }
 
 /** Call this before Compose runs: a remote file can have it read any file of the controller. */

@@ -59,7 +59,8 @@ CREATE TABLE prices (cents INT) /*M! WITH SYSTEM VERSIONING */;
 INSERT INTO prices VALUES (100), (120);
 /*M! DELETE FROM prices WHERE cents = 100 */;
 CREATE VIEW items AS SELECT item FROM orders;
-CREATE DATABASE "-old shop"; CREATE TABLE "-old shop"."größe" ENGINE = MyISAM AS SELECT 1 AS id;
+CREATE DATABASE "-old shop"; CREATE TABLE "-old shop"."größe" (id INT) ENGINE = MyISAM;
+INSERT INTO "-old shop"."größe" VALUES (1);
 SET sql_mode = DEFAULT;
 CREATE TRIGGER decoy AFTER INSERT ON orders FOR EACH ROW
 INSERT INTO ${'`prices`'} VALUES (1);

@@ -12,6 +12,7 @@ import { DUMP_END } from '../../../src/core/databases/recipe.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { type BackupOptions, backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { listContainerJobs } from '../../../src/operations/mounted-files/stack-mounts.ts';
 import type { ContainerEngine } from '../../../src/ports/container-engine.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -63,6 +64,7 @@ async function deployShop(settings: object, dataSource = 'data') {
   const ctx = new OperationContext({ ...sim.deps, engine: { ...sim.deps.engine, exec }, archives: backend });
   const note = vi.fn();
   return {
+    sim,
     server,
     note,
     stopServer: () => sim.run(sim.deps.engine.stop(sim.world.container('shop-db-1').id, QUIET_CALL.signal)),
@@ -84,6 +86,13 @@ describe("a stack's dump jobs", () => {
     expect(listVolumesToCreate(manifest).map(({ key }) => key)).toEqual(['data', 'dump']);
     expect(manifest.payloads[0]?.rebuilt?.paths).toEqual(['']);
     expect(describeLiveData(manifest)).toEqual([]);
+  });
+
+  it('are among the jobs whose access to the host is checked', async () => {
+    const { sim } = await deployShop({ backup: JOBS });
+    const snapshot = await sim.run(sim.ctx.reader.read(sim.deps.store.applied('shop')!.revision));
+    const jobs = listContainerJobs({ stack: snapshot.fleet.stacks.get('shop')!, snapshot });
+    expect(jobs.map(({ name }) => name)).toEqual(['save', 'load']);
   });
 
   it.each([
