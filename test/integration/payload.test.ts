@@ -372,6 +372,11 @@ describe('payloads on the real engine', () => {
     expect(helper.blob.equals(host.blob)).toBe(true);
     expect([...listEntries(host.blob).keys()].filter((name) => /group|line/.test(name))).toEqual([]);
     expect((await catchFault(read(payloads('engine-api'), `${P}-a`, ['group']))).code).toBe('PAYLOAD_NO_WAY');
+    // A volume that a dump rebuilds needs only its root, which every transport can read.
+    const root = await read(payloads('engine-api'), `${P}-a`, ['*']);
+    expect(root.facts.entries.count).toBe(1);
+    expect(root.facts.root).toMatchObject({ uid: 26, gid: 26 });
+    await write(payloads('engine-api'), root.blob, root.facts, { kind: 'volume', name: `${P}-root` });
   });
 
   it('reports a full disk with every transport, and leaves nothing behind', async () => {

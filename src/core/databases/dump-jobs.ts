@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 import type { ComposeProject } from '../compose/project.ts';
 import { parseJobMount } from '../hook/mount.ts';
-import { isWithin } from '../paths.ts';
+import { isStrictlyWithin, isWithin } from '../paths.ts';
 import { withDependencies } from '../render/only-services.ts';
 import { type BackupDataSource, formatSourceGlob, listExcludedPaths } from '../spec/backup-selection.ts';
 import type { BackupConfig } from '../spec/kinds/backup.ts';
@@ -89,6 +89,22 @@ export function planDumpJobs<Item extends Storage>(
         key: 'restore',
         summary: 'cannot tell which service the `restore` jobs fill',
         help: 'give the job a `service`, and set `quiesce` to `none` for the database server',
+      };
+    const nested = storage.find(
+      (item) =>
+        !rebuilt.includes(item) &&
+        rebuilt.some(
+          ({ location }) =>
+            location.kind === item.location.kind &&
+            location.kind !== 'anonymous' &&
+            isStrictlyWithin(item.location.name, location.name),
+        ),
+    );
+    if (nested)
+      return {
+        key: 'restore',
+        summary: `a restore would empty ${format(nested)} with the server's folder around it`,
+        help: 'move it out of that folder',
       };
     if (rebuilt.length > 0) return null;
     const foreign = ofServers.find(({ status }) => status !== 'captured');

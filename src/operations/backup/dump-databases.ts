@@ -89,8 +89,14 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   // After a failed deploy, the archived revision would replay into other storage than the server now has.
   if (mounts.some(({ target, data }) => target === mount.target && data !== mount.data))
     return useFiles('it runs on other storage than its last successful deploy');
-  const declared = listMounts(await subject.resolved.project(signal), service);
-  const subpath = declared.find(({ target }) => cleanPath(target) === mount.target)?.volume?.subpath ?? '';
+  const declared = listMounts(await subject.resolved.project(signal));
+  const own = declared.find((other) => other.service === service && cleanPath(other.target) === mount.target);
+  const inside = join(own?.volume?.subpath ?? '', relative(mount.target, dataDirectory));
+  const nested = [
+    ...input.locations.flatMap((data) => (data.verdict ? data.source : [])),
+    ...declared.flatMap(({ named, volume }) => (named ? join(named.name, volume?.subpath ?? '') : [])),
+  ].find((path) => isStrictlyWithin(path, join(source, inside)));
+  if (nested) return useFiles(`its data directory also holds ${nested}, which is mounted elsewhere`);
 
   note?.(`dumping database ${service}`);
   const settings = await writer.put(Buffer.from(JSON.stringify(await server.readSettings())));
@@ -102,7 +108,7 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   return {
     database: { service, kind: database.kind, version, dataDirectory, logins: [...logins], settings, tables },
     payload,
-    folder: { source, inside: join(subpath, relative(mount.target, dataDirectory)), servers: [service], sizeBytes },
+    folder: { source, inside, servers: [service], sizeBytes },
   };
 }
 

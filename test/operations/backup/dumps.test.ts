@@ -28,17 +28,18 @@ const SAFETY = { purpose: 'safety', isNested: true } as const;
 
 const declare = (kind: string, fields: object): string => stringify({ apiVersion: 'windlass/v1', kind, ...fields });
 
-async function deployShop(settings: object, dataSource = 'data') {
+async function deployShop(settings: object, dataSource = 'data', mediaSource = 'media') {
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
   const archives = new SimArchives(sim);
   for (const key of ['data', 'dump', 'media']) archives.volumes.set(`shop_${key}`, { file: key });
+  archives.volumes.set(`${sim.deps.settings.stateDir}/stacks/shop/tree/shop/data`, {});
   const job = declare('Job', { service: 'db', script: 'true' });
   sim.source.push({
     'shop/compose.yaml': stringify({
       services: {
         db: { image, volumes: [`${dataSource}:${DIRECTORY}`, 'dump:/dump'] },
-        web: { image, volumes: ['media:/media'] },
+        web: { image, volumes: [`${mediaSource}:/media`] },
       },
       volumes: { data: {}, dump: {}, media: {} },
     }),
@@ -102,6 +103,12 @@ describe("a stack's dump jobs", () => {
     const shop = await deployShop({ backup: settings });
     expect(await shop.validate()).toEqual([]);
     expect((await shop.backUp()).payloads).toBe(2);
+  });
+
+  it("are refused if the server's folder holds another service's", async () => {
+    const shop = await deployShop({ backup: { ...JOBS, volumes: { exclude: ['./data'] } } }, './data', './data/media');
+    expect(await shop.validate()).toMatchObject([{ code: 'SPEC_INVALID' }]);
+    await expect(shop.backUp()).rejects.toMatchObject({ code: 'DUMP_FAILED' });
   });
 
   it("do not hide that a running server's files are read", async () => {
@@ -172,6 +179,12 @@ describe('a declared database', () => {
       madeAtMs: index,
     }));
     expect(findLastBeforeLoss(history).size).toBe(0);
+  });
+
+  it("is archived as files if its data directory holds another service's folder", async () => {
+    const { manifest } = await (await deployShop(DATABASES, './data', './data/media')).backUp();
+    expect(manifest.databases).toBeUndefined();
+    expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'stop' });
   });
 
   it('leaves the archive partial if its host folder is not listed', async () => {

@@ -6,10 +6,9 @@ import type { Manifest } from '../../src/core/archive/manifest.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
-import { ensureImage } from './app-images/debian-image.ts';
-import { MARIADB_IMAGE } from './app-images/mariadb-image.ts';
-import { POSTGRES_15_IMAGE } from './app-images/postgres-images.ts';
+import { ensureImage } from '../integration/app-images/debian-image.ts';
+import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
+import { POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
 
 const PROJECT = 'wlt-dumps';
 const STACK = `${PROJECT}@attic`;
@@ -106,11 +105,11 @@ async function runRequest(id: string, ...args: string[]): Promise<void> {
 beforeAll(async () => {
   await Promise.all([ensureImage(POSTGRES_15_IMAGE), ensureImage(MARIADB_IMAGE)]);
   const images = [POSTGRES_15_IMAGE.tag, MARIADB_IMAGE.tag, 'windlass-test/busybox:1'];
-  hosts = await startHosts(IS_FULL_SWEEP ? ['attic', 'spare'] : ['attic'], { images });
+  hosts = await startHosts(['attic', 'spare'], { images });
   host = hosts.hosts.attic;
   fleet = new RemoteFleet({
     attic: host.getSettings('ssh'),
-    ...(IS_FULL_SWEEP && { spare: hosts.hosts.spare.getSettings('tls') }),
+    spare: hosts.hosts.spare.getSettings('tls'),
   });
   fleet.push({
     [`${PROJECT}/compose.yaml`]: stringify(COMPOSE),
@@ -193,25 +192,23 @@ it('restores the rows and settings on a signed request, before the application s
   expect(await shell('web', 'wc -l < /uploads/starts')).toBe('2');
 });
 
-if (IS_FULL_SWEEP) {
-  it('counts the rows in a drill', async () => {
-    const drill = await fleet.windlass('backups', 'drill', STACK);
-    expect(drill.code, drill.err).toBe(0);
-    for (const server of SERVERS) expect(drill.out + drill.err).toContain(`${server} has its ${archived[server]} rows`);
-  });
+it('counts the rows in a drill', async () => {
+  const drill = await fleet.windlass('backups', 'drill', STACK);
+  expect(drill.code, drill.err).toBe(0);
+  for (const server of SERVERS) expect(drill.out + drill.err).toContain(`${server} has its ${archived[server]} rows`);
+});
 
-  it('undoes the restore from the fresh dumps of its safety archive', async () => {
-    const safety = /SafetyArchive.*?([0-9a-f]{64})/.exec((await fleet.windlass('events')).out)?.[1] ?? '';
-    expect((await readManifest(safety)).databases).toHaveLength(2);
-    await runRequest('undo', 'restore', STACK, '--archive', safety, '--safety', 'none');
-    await expectRows(written);
-    expect(await shell('store', 'cat /store/value')).toBe('later');
-  });
+it('undoes the restore from the fresh dumps of its safety archive', async () => {
+  const safety = /SafetyArchive.*?([0-9a-f]{64})/.exec((await fleet.windlass('events')).out)?.[1] ?? '';
+  expect((await readManifest(safety)).databases).toHaveLength(2);
+  await runRequest('undo', 'restore', STACK, '--archive', safety, '--safety', 'none');
+  await expectRows(written);
+  expect(await shell('store', 'cat /store/value')).toBe('later');
+});
 
-  it('recovers the rows on an empty host', async () => {
-    await runRequest('anew', 'recover', '--stacks', STACK, '--archive', archive, '--node', 'spare');
-    host = hosts.hosts.spare;
-    await expectRows(archived);
-    expect(await shell('store', 'cat /store/value')).toBe('archived');
-  });
-}
+it('recovers the rows on an empty host', async () => {
+  await runRequest('anew', 'recover', '--stacks', STACK, '--archive', archive, '--node', 'spare');
+  host = hosts.hosts.spare;
+  await expectRows(archived);
+  expect(await shell('store', 'cat /store/value')).toBe('archived');
+});
