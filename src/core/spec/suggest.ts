@@ -55,7 +55,7 @@ export function didYouMean(word: string, known: Iterable<string>): { help?: stri
 }
 
 /** Joins names with commas and truncates a long list. */
-export function formatNameList(names: readonly string[], limit = 32): string {
+export function formatNameList(names: readonly string[], limit = 48): string {
   const shown = names.slice(0, limit).join(', ');
   return names.length > limit ? `${shown}, … (${names.length} in total)` : shown;
 }
