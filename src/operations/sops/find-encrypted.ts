@@ -22,6 +22,8 @@ const MAX_LINK_HOPS = 40;
 /** A host folder may be a database or a media library, so the search in it is bounded. */
 const MAX_SEARCHED_ENTRIES = 1000;
 const MAX_SEARCHED_BYTES = 256 * 1024;
+/** PostgreSQL names its tables' files like this, and even an empty server has about a thousand. */
+const TABLE_FILE = /(?:^|\/)(?:base\/\d+|global)\/\d+(?:_[a-z]+)?(?:\.\d+)?$/;
 
 /** Reads that are made together cost a node one round trip. */
 const NODE_CONCURRENCY = 100;
@@ -107,7 +109,7 @@ async function listHostFiles(
   let visited = 0;
   try {
     for await (const { path, kind, mode } of hostFiles.walk(source)) {
-      if (kind === 'file') files.set(path, (mode & 0o100) !== 0);
+      if (kind === 'file' && !TABLE_FILE.test(path)) files.set(path, (mode & 0o100) !== 0);
       if (++visited === maxEntries) break;
     }
   } catch (error) {

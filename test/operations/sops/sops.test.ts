@@ -89,6 +89,19 @@ it.each(USES)('%s follows a file in the overlay', async (use) => {
   expect(findOnDisk('second-value')).toHaveLength(MOUNTS.includes(use) ? 1 : 0);
 });
 
+it("does not open PostgreSQL's table files in an overlay folder, but the files beside them", async () => {
+  const secret = createOverlayFile();
+  const tables = join(secret, '../base/5');
+  rmSync(secret);
+  mkdirSync(tables, { recursive: true });
+  for (const name of ['1259', '1259_fsm', '16384.1']) writeFileSync(join(tables, name), FIRST);
+  push({ 'compose.yaml': compose('volumes: ["./conf:/conf"]') });
+  await apply();
+  writeFileSync(join(tables, 'secret'), FIRST);
+  push({ 'compose.yaml': compose('volumes: ["./conf:/conf"], init: true') });
+  await expectBlocked('FILE_ENCRYPTED');
+});
+
 it('decrypts in a writable overlay folder only when asked to', async () => {
   createOverlayFile();
   push({ 'compose.yaml': compose('volumes: ["./conf:/conf"]') });
