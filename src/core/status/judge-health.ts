@@ -98,7 +98,8 @@ export function judgeHealth(facts: HealthFacts): Verdict {
   });
   const wasDown = new Set([...(record.unrecovered ?? []), ...down.map(({ service }) => service)]);
   const unrecovered = [...wasDown].filter((name) => problems.some(({ service }) => service === name));
-  const isOnProbation = findProbationEnd(applied, index, record.crashes ?? []) > index.observed.atMs;
+  const probationEndMs = findProbationEnd(applied, index, record.crashes ?? [], Object.keys(record.unproven ?? {}));
+  const isOnProbation = probationEndMs > index.observed.atMs;
   const describe = (selected: readonly ServiceProblem[]): string =>
     [...new Set(selected.map(({ message }) => message))].join('; ');
   const summarize = (): HealthSummary => {

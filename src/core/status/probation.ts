@@ -19,12 +19,20 @@ interface Restart {
   readonly intervalMs: number;
 }
 
-/** Returns when every server will have outlived its last crash interval. A crash after a long life predicts no other. */
-export function findProbationEnd(applied: Applied, index: ObservedIndex, crashes: readonly Crash[]): number {
+/**
+ * Returns when every server will have outlived its last crash interval. A crash after a long life predicts no other.
+ * The `excluded` services belong to a failed deploy, and must not keep the outage of another one open.
+ */
+export function findProbationEnd(
+  applied: Applied,
+  index: ObservedIndex,
+  crashes: readonly Crash[],
+  excluded: readonly string[],
+): number {
   const { swarm, atMs: nowMs } = index.observed;
   const containers = listProjectContainers(index, applied.project);
   const restarts = applied.desired.services
-    .filter(({ name }) => applied.roles[name] === 'running')
+    .filter(({ name }) => applied.roles[name] === 'running' && !excluded.includes(name))
     .flatMap((spec) =>
       applied.runtime === 'swarm' && swarm
         ? listTaskRestarts(swarm, applied.project, spec.name, nowMs)

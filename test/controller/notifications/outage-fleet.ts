@@ -88,6 +88,7 @@ export class OutageFleet {
 
   async untilRecovered(): Promise<void> {
     await this.until(() => !this.readHealthy()?.message.includes('service web'));
+    await this.until(() => !this.sim.deps.state.stack.health.get('shop')?.isOnProbation);
     await this.pass(30_000);
   }
 
