@@ -136,6 +136,8 @@ it('returns to the old files after each failure before the switch, and after non
   stack.declare({ image: NEW, volumes: [`./data:${HOME}/data`] });
   expect((await stack.apply()).text).toContain(`folder at ${HOME},`);
   const next = { image: NEW, volumes: [`./data:${HOME}`] };
+  stack.declare(next, { databases: { db: { kind: 'postgres', upgrade: 'image' } } });
+  expect(await stack.fleet.query('plan')).toMatchObject({ code: 0 });
   const job = {
     'fail.job.yaml':
       'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: psql -U app -c "insert into orders select 0 except table orders"; exit 1\n',
