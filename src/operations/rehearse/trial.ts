@@ -187,7 +187,9 @@ export class Trial {
     const { output = [], log = output, healthCheck } = fault?.data ?? {};
     const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : []].flat();
     // The name of the copy means nothing to the reader, who has to fix the stack.
-    const named = verdict.message.replaceAll(` of ${this.#copy} `, ' ');
+    const named = verdict.message
+      .replaceAll(` of ${this.#copy} `, ' ')
+      .replaceAll(`upgrade ${this.#copy} `, `upgrade ${stack} `);
     // The summary of a failure names its step.
     const message = redact(verdict.outcome === 'failed' ? named.replace(`${this.#step} failed: `, '') : named);
     const result: Rehearsal = {

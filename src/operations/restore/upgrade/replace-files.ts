@@ -190,11 +190,8 @@ export async function startNewServer(
     signal,
     AbortSignal.timeout(Math.min(evaluated.stack.timeoutMs ?? settings.timeoutMs, 2 ** 31 - 1)),
   ]);
-  const changes = evaluated.diff.changes.filter((change) => change.service === service);
   await beginStorageChange(ctx.deps, evaluated, note);
-  await ctx
-    .runtimeFor(evaluated.stack)
-    .apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, { signal: limited, note });
+  await ctx.runtimeFor(evaluated.stack).startService(evaluated, service, { signal: limited, note });
   const server = await findServer(ctx, evaluated.resolved.desired, { service, kind: 'postgres' }, limited);
   if (!server)
     throw new Fault('UPGRADE_FAILED', `database ${service} exited; see \`windlass logs ${plan.target} ${service}\``);
