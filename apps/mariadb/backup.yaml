@@ -3,7 +3,5 @@
 apiVersion: windlass/v1
 kind: Backup
 description: A dump of all accounts and databases, taken while the server runs.
-quiesce: { mariadb: none }
-volumes: { include: [dump] }
-dump: [mariadb-dump]
-restore: [mariadb-replay]
+databases: { mariadb: mariadb }
+volumes: { exclude: [dump] }

@@ -3,7 +3,5 @@
 apiVersion: windlass/v1
 kind: Backup
 description: A dump of all roles and databases, taken while the server works.
-quiesce: { postgres: none }
-volumes: { include: [dump] }
-dump: [postgres-dump]
-restore: [postgres-replay]
+databases: { postgres: postgres }
+volumes: { exclude: [dump] }

@@ -86,7 +86,6 @@ afterAll(async () => {
 
 describe('a backup of PostgreSQL', () => {
   let id = '';
-  let dump = '';
 
   it('contains a dump of roles and databases, taken without stopping the server', async () => {
     const before = startedAt(server(PG));
@@ -95,33 +94,38 @@ describe('a backup of PostgreSQL', () => {
     expect(startedAt(server(PG))).toBe(before);
     const { manifest } = await show(id);
     expect(manifest).toMatchObject({
-      payloads: [{ kind: 'volume', name: 'dump' }],
-      notCaptured: ['volume data is excluded'],
+      databases: [{ service: 'postgres', logins: ['owner'], tables: [{ rows: 2 }, { rows: 1 }] }],
+      notCaptured: ['volume dump is excluded'],
       boot: { kind: 'double' },
-      restoreJobs: ['postgres-replay'],
       vault: { keys: [{ scope: `stack/${PG}`, key: 'password' }] },
     });
-    dump = join(extractPayload(blobFile(manifest.payloads[0]!.blob.digest)), 'latest');
-    const texts = readdirSync(dump).map((name) => readFileSync(join(dump, name), 'utf8'));
-    expect(texts.some((text) => text.includes('tea\n'))).toBe(true);
-    expect(texts.some((text) => text.includes('kept too'))).toBe(true);
-    expect(texts.some((text) => text.includes('CREATE ROLE clerk'))).toBe(true);
+    const { blob } = manifest.payloads.find(({ kind }) => kind === 'dump')!;
+    const dump = execFileSync('zstd', ['-dc', blobFile(blob.digest)], { encoding: 'utf8' });
+    for (const text of ['tea\n', 'kept too', 'CREATE ROLE "clerk"']) expect(dump).toContain(text);
     expect(await runOk('get', PG)).toMatch(/^backup {4}[0-9a-f]{12}, \d+s ago, .* never verified$/m);
   });
 
-  it('fails if the dump fails, adds no archive and keeps the earlier dump', async () => {
+  it('fails if the dump fails, and adds no archive', async () => {
     docker('exec', server(PG), 'sh', '-c', 'mkdir /tmp/aside && mv /usr/lib/postgresql/15/bin/pg_dump /tmp/aside/');
     try {
       const { code, err } = await fleet.windlass('backup', PG);
-      expect([code, err]).toEqual([1, expect.stringMatching(/postgres-dump/)]);
+      expect([code, err]).toEqual([1, expect.stringMatching(/DUMP_FAILED/)]);
     } finally {
       docker('exec', server(PG), 'sh', '-c', 'mv /tmp/aside/pg_dump /usr/lib/postgresql/15/bin/');
     }
     expect(JSON.parse(await runOk('backups', 'list', PG, '-o', 'json'))).toHaveLength(1);
-    expect(docker('exec', server(PG), 'ls', '/dump')).toMatch(/latest/);
   });
 
-  it('can be replayed into a new or existing server, which keeps its own password', async () => {
+  it('has jobs that copy it into a new or existing server, which keeps its own password', async () => {
+    const dump = join(fleet.dir, 'dump');
+    docker(
+      'exec',
+      server(PG),
+      'sh',
+      '-c',
+      parse(readFileSync(join(APPS, 'postgres/postgres-dump.job.yaml'), 'utf8')).script,
+    );
+    docker('cp', `${server(PG)}:/dump/latest`, dump);
     docker('exec', server(FRESH), 'sh', '-c', 'rm -rf /dump/latest && mkdir /dump/latest');
     docker('cp', `${dump}/.`, `${server(FRESH)}:/dump/latest`);
     const { script } = parse(readFileSync(join(APPS, 'postgres/postgres-replay.job.yaml'), 'utf8')) as {

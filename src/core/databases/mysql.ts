@@ -101,11 +101,12 @@ set_password() {
     "$(escape "$1")" "$(escape "$2")" | sql --binary-mode
 }
 for login; do
-  if [ "$login" = root ]; then set_password root "$MYSQL_PWD"; else set_password "$user" "$user_password"; fi
+  if [ "$login" = root ]; then set_password root "$MYSQL_PWD"; elif [ -n "$user" ] && [ -n "$user_password" ]; then set_password "$user" "$user_password"; fi
 done
 `;
 
 const createRecipe = (imageAccounts: string, settingsFiles: string): Recipe => ({
+  logins: ['root', 'user'],
   findDataDirectory: () => '/var/lib/mysql',
   settingsFiles,
   prelude: `${prelude}image_accounts="${imageAccounts}"`,

@@ -115,6 +115,7 @@ sql -c CHECKPOINT
 export const POSTGRES: Recipe = {
   findDataDirectory: (environment) => environment['PGDATA'] || '/var/lib/postgresql/data',
   settingsFiles: '*.conf */*.conf *.crt */*.crt *.key */*.key *.pem */*.pem *.crl */*.crl',
+  logins: ['owner'],
   prelude,
   scripts: { ready: 'is_ready', inspect, tables, dump, replay },
   createScanner: () => new PostgresScanner(),

@@ -24,6 +24,8 @@ export interface Recipe {
   findDataDirectory(environment: Readonly<Record<string, string | null | undefined>>): string;
   /** Shell patterns for the files in the data directory that hold settings, which no dump contains. */
   readonly settingsFiles: string;
+  /** The accounts whose password the container's environment may hold, as `inspect` names them. */
+  readonly logins: readonly string[];
   readonly prelude: string;
   readonly scripts: {
     /** Succeeds once the real server answers, and not the temporary one behind which the image runs its init scripts. */

@@ -6,6 +6,7 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import type { Database } from '../../core/databases/recipe.ts';
+import { RECIPES } from '../../core/databases/recipes.ts';
 import { describeTables } from '../../core/databases/tables.ts';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
@@ -72,7 +73,9 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   if (!server) return useFiles('it is not running, or has several replicas');
   const found = await server.inspect();
   if ('obstacle' in found) return useFiles(found.obstacle);
-  const { dataDirectory, sizeBytes, version, logins } = found.facts;
+  const { dataDirectory, sizeBytes, version } = found.facts;
+  // The consumers of an app get the vault's passwords, so its restore always sets them.
+  const { logins } = subject.stack.layout.kind === 'app' ? RECIPES[database.kind] : found.facts;
 
   const mounts = input.locations.flatMap((data) =>
     data.mounts.flatMap((mount) => (mount.service === service ? { target: mount.target, data } : [])),

@@ -184,7 +184,9 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
 
 describe('the pre_backup phase', () => {
   it('includes the dump jobs from backup.yaml', async () => {
-    const { run, json } = fleet();
+    const { run, json } = fleet({
+      'apps/postgres/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\ndump: [postgres-dump]\n',
+    });
     expect((await run('hooks show pg pre_backup')).out).toMatch(/^pre_backup\n.*\n1 +job postgres-dump/);
     expect(await json('hooks graph pg pre_backup')).toMatchObject({ id: 'pg:pre_backup', initial: 'a1' });
   });

@@ -47,7 +47,7 @@ export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | nu
     quiesce: merged('quiesce'),
     exclude: merged('exclude'),
     // An archive without the app's dump is not restorable.
-    ...(hasDumpJobs(app) ? { volumes: app?.volumes } : {}),
+    ...(hasDumpJobs(app) || app?.databases ? { volumes: app?.volumes } : {}),
   };
   return Object.fromEntries(
     Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
