@@ -29,3 +29,11 @@ export const asList = (value: unknown): readonly unknown[] => [value ?? []].flat
 /** Follows a path of keys and indexes. Returns undefined where it leaves the maps and lists. */
 export const getAt = (value: unknown, path: readonly (string | number)[]): unknown =>
   path.reduce((parent, key) => (typeof parent === 'object' ? (parent as UnknownMap | null)?.[key] : undefined), value);
+
+/** Returns a deep copy with every string value replaced. Keys and the structure stay as they are. */
+export function mapStrings<T>(value: T, replace: (text: string) => string): T {
+  if (typeof value === 'string') return replace(value) as T;
+  if (Array.isArray(value)) return value.map((item) => mapStrings(item, replace)) as T;
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, mapStrings(item, replace)])) as T;
+}

@@ -143,8 +143,7 @@ export async function resumeHooks(
   loadDeps: (state: HookState) => HookDeps | null | Promise<HookDeps | null>,
   options: ResumeOptions = {},
 ): Promise<readonly HookResult[]> {
-  const byStack = new Map<string, HookState[]>();
-  for (const state of journal.all()) byStack.set(state.run.stack, [...(byStack.get(state.run.stack) ?? []), state]);
+  const byStack = Map.groupBy(journal.all(), ({ run }) => run.stack);
   const results: HookResult[] = [];
   const stacks = await Promise.allSettled(
     [...byStack.values()].map(async (states) => {

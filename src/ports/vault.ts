@@ -1,18 +1,14 @@
 // The secret store. Values are only read into memory, and are redacted from all output.
+import type { MintPolicy } from '../core/spec/ref.ts';
 
 /** Where a secret belongs; looked up in the order stack, group, fleet. */
 export type Scope = `stack/${string}` | `group/${string}` | 'fleet';
-
-export interface SecretPolicy {
-  readonly length: number;
-  readonly alphabet: 'alnum' | 'hex' | 'ascii';
-}
 
 export interface Vault {
   /** Returns the first value found in `scopes`, or null. Throws if the vault is unavailable. */
   find(key: string, scopes: readonly Scope[]): Promise<string | null>;
   /** Returns the secret in `scope`, and generates it if it is missing. Concurrent callers get the same value. */
-  mint(key: string, scope: Scope, policy: SecretPolicy): Promise<string>;
+  mint(key: string, scope: Scope, policy: MintPolicy): Promise<string>;
   put(key: string, scope: Scope, value: string): Promise<void>;
   /**
    * Returns a fingerprint of the value that `find` would return, or null, without decrypting it. It changes whenever

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { MintPolicy } from '../../src/core/spec/ref.ts';
 import type { Clock } from '../../src/ports/clock.ts';
-import type { Scope, SecretPolicy, Vault } from '../../src/ports/vault.ts';
+import type { Scope, Vault } from '../../src/ports/vault.ts';
 
-export const policy: SecretPolicy = { length: 24, alphabet: 'alnum' };
+export const policy: MintPolicy = { length: 24, alphabet: 'alnum' };
 export const redactor = { add() {} };
 let nowMs = 0;
 export const clock: Clock = { nowMs: () => nowMs, sleep: async () => {}, random: () => 0, id: () => '' };

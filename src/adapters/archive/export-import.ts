@@ -9,6 +9,7 @@ import {
   type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
+import { toStream } from '../../core/async/to-stream.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from '../../ports/archive-store.ts';
 import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
@@ -71,12 +72,8 @@ async function* listExportFiles(
 
 function* manifestFiles(name: string, { bytes, signature }: StoredManifest): Generator<EnvelopeFile> {
   const text = Buffer.from(signature, 'utf8');
-  yield { name: `${name}.json`, sizeBytes: bytes.length, content: streamChunk(bytes) };
-  yield { name: `${name}.sig`, sizeBytes: text.length, content: streamChunk(text) };
-}
-
-async function* streamChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
+  yield { name: `${name}.json`, sizeBytes: bytes.length, content: toStream(bytes) };
+  yield { name: `${name}.sig`, sizeBytes: text.length, content: toStream(text) };
 }
 
 interface SignedManifest {
@@ -205,9 +202,7 @@ async function nextFile(files: AsyncIterator<EnvelopeFile>): Promise<EnvelopeFil
 async function readSmallFile(file: EnvelopeFile, maxBytes: number): Promise<Uint8Array> {
   if (file.sizeBytes > maxBytes)
     throw hostileArchiveFault(`contains ${file.name} with ${file.sizeBytes} bytes; the limit is ${maxBytes}`);
-  const parts: Uint8Array[] = [];
-  for await (const part of file.content) parts.push(part);
-  return Buffer.concat(parts);
+  return Buffer.concat(await Array.fromAsync(file.content));
 }
 
 function indexBlobs(blobs: Map<string, BlobRef>, parsed: ParsedArchive | ParsedGroup): void {

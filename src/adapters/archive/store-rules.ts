@@ -13,7 +13,7 @@ import { markPartial } from '../../core/archive/partial.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
+import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
@@ -131,39 +131,30 @@ export async function assertReferencesExist(
   }
 }
 
-/**
- * Reads every blob of an archive, or of a group's members. `classifyError` reports a read error as missing or damaged,
- * and rethrows errors that reveal nothing about the blob.
- */
-export async function verifyArchive(
-  id: string,
-  store: {
-    readonly read: (id: string) => Promise<ParsedManifest>;
-    readonly readBlob: (digest: string) => AsyncIterable<Uint8Array>;
-    readonly classifyError: (error: unknown) => VerificationProblem['what'];
-  },
-): Promise<ArchiveIntegrity> {
-  const parsed = await store.read(id);
+/** Reads every blob of an archive, or of a group's members. */
+export async function verifyArchive(store: ArchiveStore, id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+  const read = async (archive: string): Promise<ParsedManifest> => readManifest((await store.manifest(archive)).bytes);
+  const parsed = await read(id);
   const problems: VerificationProblem[] = [];
   const blobs = new Map(listManifestBlobs(parsed).map((blob) => [blob.digest, blob]));
   for (const { archive } of parsed.kind === 'group' ? parsed.manifest.members : [])
     try {
-      for (const blob of listManifestBlobs(await store.read(archive))) blobs.set(blob.digest, blob);
+      for (const blob of listManifestBlobs(await read(archive))) blobs.set(blob.digest, blob);
     } catch (error) {
-      problems.push({ digest: archive, kind: 'manifest', what: store.classifyError(error) });
+      problems.push({ digest: archive, kind: 'manifest', what: classifyReadError(error) });
     }
   let sizeBytes = 0;
   for (const { digest, sizeBytes: expected } of blobs.values())
     try {
       let actualBytes = 0;
-      for await (const chunk of store.readBlob(digest)) {
+      for await (const chunk of store.readBlob(digest, signal)) {
         actualBytes += chunk.length;
         collectBuffers(chunk.length);
       }
       sizeBytes += actualBytes;
       if (actualBytes !== expected) problems.push({ digest, kind: 'blob', what: 'damaged' });
     } catch (error) {
-      problems.push({ digest, kind: 'blob', what: store.classifyError(error) });
+      problems.push({ digest, kind: 'blob', what: classifyReadError(error) });
     }
   return { id, blobs: blobs.size, sizeBytes, wrong: problems };
 }

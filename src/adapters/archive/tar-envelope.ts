@@ -180,8 +180,7 @@ class ChunkReader {
 
   /** Buffers `length` bytes in memory, so it is meant for headers and padding only. */
   async readBytes(length: number): Promise<Uint8Array> {
-    const parts: Uint8Array[] = [];
-    for await (const part of this.streamBytes(length)) parts.push(part);
+    const parts = await Array.fromAsync(this.streamBytes(length));
     return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
   }
 

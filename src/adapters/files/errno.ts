@@ -7,3 +7,11 @@ export function nullIfMissing(error: unknown): null {
   if (getErrnoCode(error) === 'ENOENT') return null;
   throw error;
 }
+
+/** A path is also absent if one of its parents is a file. */
+export const isAbsent = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(getErrnoCode(error) ?? '');
+
+export function nullIfAbsent(error: unknown): null {
+  if (isAbsent(error)) return null;
+  throw error;
+}

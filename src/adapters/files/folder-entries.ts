@@ -63,7 +63,5 @@ export async function removeStaged(folder: OpenFolder): Promise<void> {
 }
 
 export async function unlinkIfExists(path: string): Promise<void> {
-  await unlink(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-  });
+  await unlink(path).catch(nullIfMissing);
 }

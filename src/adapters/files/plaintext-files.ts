@@ -6,13 +6,14 @@ import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { PlaintextFile, PlaintextFiles } from '../../ports/plaintext-files.ts';
+import { nullIfAbsent } from './errno.ts';
 
 export const localPlaintextFiles: PlaintextFiles = {
   protect: (directory) => withFault(`protect ${directory}`, protect(directory)),
   write: (directory, file) => withFault(`write ${file.path}`, write(directory, file)),
   prune: (directory, keep) => withFault(`clean up ${directory}`, prune(directory, keep)),
   async fingerprint(path) {
-    const stats = await withFault(`inspect ${path}`, lstat(path, { bigint: true }).catch(nullIfMissing));
+    const stats = await withFault(`inspect ${path}`, lstat(path, { bigint: true }).catch(nullIfAbsent));
     return stats?.isFile() ? [stats.size, stats.mtimeNs, stats.mode].join(':') : null;
   },
 };
@@ -25,7 +26,7 @@ async function protect(directory: string): Promise<void> {
 async function write(directory: string, { path, content, executable, inPlace }: PlaintextFile): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
   await chmod(directory, 0o700);
-  const existing = await lstat(path).catch(nullIfMissing);
+  const existing = await lstat(path).catch(nullIfAbsent);
   // The engine creates a directory when it starts a container whose mount source is missing.
   if (existing?.isDirectory()) await rm(path, { recursive: true });
   const destination = inPlace && existing?.isFile() ? path : join(dirname(path), '.wl-new');
@@ -45,16 +46,11 @@ async function write(directory: string, { path, content, executable, inPlace }: 
 
 async function prune(directory: string, keep: readonly string[]): Promise<void> {
   if (keep.length === 0) return rm(directory, { recursive: true, force: true });
-  for (const entry of (await readdir(directory, { withFileTypes: true }).catch(nullIfMissing)) ?? []) {
+  for (const entry of (await readdir(directory, { withFileTypes: true }).catch(nullIfAbsent)) ?? []) {
     const path = join(directory, entry.name);
     if (keep.includes(path)) continue;
     await prune(path, entry.isDirectory() ? keep.filter((kept) => isStrictlyWithin(kept, path)) : []);
   }
-}
-
-function nullIfMissing(error: NodeJS.ErrnoException): null {
-  if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return null;
-  throw error;
 }
 
 const withFault = <Result>(action: string, operation: Promise<Result>): Promise<Result> =>

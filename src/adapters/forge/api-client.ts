@@ -5,8 +5,7 @@ import type { Clock } from '../../ports/clock.ts';
 import { redactor } from '../process/redact.ts';
 import { JsonValue } from './json-value.ts';
 import { RateLimit } from './rate-limit.ts';
-import type { HttpResponse } from './transport.ts';
-import { sendRequest, type TransportOptions } from './transport.ts';
+import { type HttpResponse, sendRequest, type TransportOptions } from './transport.ts';
 
 export interface ApiOptions extends TransportOptions {
   readonly apiUrl: string;

@@ -1,5 +1,5 @@
 // Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { FileChange } from '../../ports/clone.ts';
 import type { CommitFacts, ListedTag } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
@@ -166,11 +166,8 @@ export class MirrorHistory {
 
   /** Falls back to lenient parsing, because a malformed commit must not stop a history walk. */
   async #readParents(id: string): Promise<readonly string[]> {
-    try {
-      return (await this.commit(id)).parents;
-    } catch (error) {
-      if (!(error instanceof Fault && error.code === 'GIT_REFUSED')) throw error;
-    }
+    const facts = await this.commit(id).catch(ignoreCodes('GIT_REFUSED'));
+    if (facts) return facts.parents;
     const { reader } = this.#options;
     const { type, bytes } = await reader.read(id, MAX_COMMIT_BYTES);
     return type === 'commit' ? parseParentsLeniently(bytes) : [];

@@ -2,7 +2,7 @@
 // to it, so an unmerged branch can neither fill that mirror nor delay its fetches.
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
@@ -209,13 +209,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
   }
 
   async #has(commit: string): Promise<boolean> {
-    try {
-      await this.source.commit(commit);
-      return true;
-    } catch (error) {
-      if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return false;
-      throw error;
-    }
+    return (await this.source.commit(commit).catch(ignoreCodes('GIT_OBJECT_MISSING'))) !== null;
   }
 
   async #measure(): Promise<number> {

@@ -18,6 +18,7 @@ import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import type { ApiClient } from '../docker/api/client.ts';
+import { nullIfAbsent } from '../files/errno.ts';
 import { syncFolder } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
 import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
@@ -46,10 +47,7 @@ export function openLocalDataHost(
   }
 
   return {
-    inspect: (path) =>
-      lstat(path).then(toPathFacts, (error: unknown) =>
-        ['ENOENT', 'ENOTDIR'].includes(getErrorCode(error)) ? null : Promise.reject(error),
-      ),
+    inspect: (path) => lstat(path).then(toPathFacts, nullIfAbsent),
     findRealPath: (path) => realpath(path).catch(() => null),
     isEmptyFolder: (path) =>
       readdir(path).then(

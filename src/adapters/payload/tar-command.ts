@@ -3,9 +3,9 @@
 import { finished } from 'node:stream/promises';
 import { Fault, type FaultData } from '../../core/fault.ts';
 import { toAbortFault } from '../docker/api/client.ts';
-import type { StreamedChild } from '../process/run.ts';
-import { waitForDrain } from '../process/run.ts';
+import { type StreamedChild, waitForDrain } from '../process/run.ts';
 import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from './stall-timeout.ts';
+import type { TransportReadOptions } from './transports/transport.ts';
 
 export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
 
@@ -55,16 +55,10 @@ export function buildTarExtractArguments(directory: string): readonly string[] {
   ];
 }
 
-export interface ReadTarOptions {
-  readonly signal: AbortSignal;
-  readonly allowChanging: boolean;
-  readonly onChanged?: ((path: string) => void) | undefined;
+export interface ReadTarOptions extends Omit<TransportReadOptions, 'exclude' | 'hasLargeRecords'> {
   /** The name of the volume or folder, for messages. */
   readonly displayName: string;
   readonly stallMs: number;
-  readonly onNotCaptured: (message: string) => void;
-  /** Receives a warning when the transfer stalls, before it times out. */
-  readonly onStall?: ((message: string) => void) | undefined;
 }
 
 /**

@@ -1,7 +1,8 @@
 // Removes the damaged files of a store's restic repository, so that the next copy sends their data again.
 import { mkdir, rm } from 'node:fs/promises';
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { ignoreCodes } from '../../core/fault.ts';
-import { hashFile, ID, MAX_FILE_BYTES, toFilePath } from './repository-files.ts';
+import { ID, MAX_FILE_BYTES, toFilePath } from './repository-files.ts';
 import type { StoreSession } from './store-session.ts';
 
 /** Limits the space that restic's copies of damaged packs take. */
@@ -32,7 +33,7 @@ async function findDamagedFiles({ files, signal }: StoreSession, folder: string)
     signal.throwIfAborted();
     if (!ID.test(name)) continue;
     const bytes = await files.read(toFilePath(folder, name), 0, MAX_FILE_BYTES).catch(ignoreCodes('ARCHIVE_DAMAGED'));
-    if (bytes === null || hashFile(bytes) !== name) damaged.push(name);
+    if (bytes === null || sha256Hex(bytes) !== name) damaged.push(name);
   }
   return damaged;
 }

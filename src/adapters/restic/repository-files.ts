@@ -1,5 +1,5 @@
 // The files of the restic repository inside an archive store, in a folder or on an S3 or SFTP server.
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asArchiveFault } from '../archive/archive-fault.ts';
@@ -29,10 +29,8 @@ export interface RepositoryFiles {
   list(folder: string): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
 }
 
+/** restic stores a file under the SHA-256 digest of its bytes. */
 export const ID = /^[0-9a-f]{64}$/;
-
-/** Returns the ID under which restic stores these bytes. */
-export const hashFile = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 export const toFilePath = (folder: string, id: string): string =>
   folder === 'data/' ? `${folder}${id.slice(0, 2)}/${id}` : `${folder}${id}`;

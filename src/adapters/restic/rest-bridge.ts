@@ -4,10 +4,11 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
-import { hashFile, ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './repository-files.ts';
+import { ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './repository-files.ts';
 
 const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?$/;
 const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
@@ -112,7 +113,7 @@ export class RestBridge {
     const isDamaged =
       body === null ||
       (length !== null && body.length < length) ||
-      (isWholeFile && id !== undefined && hashFile(body) !== id);
+      (isWholeFile && id !== undefined && sha256Hex(body) !== id);
     // A lock may be released at any time.
     if (isDamaged && !path.startsWith('locks/')) this.hasFoundDamage = true;
     return body === null ? { status: 404 } : { status: isWholeFile ? 200 : 206, body };
@@ -121,7 +122,7 @@ export class RestBridge {
   async #write(path: string, id: string | undefined, request: IncomingMessage): Promise<Reply> {
     // restic abandons its other uploads when one of its own steps fails. That is no error of the store.
     const bytes = await readAtMost(request, MAX_FILE_BYTES).catch(() => null);
-    if (bytes === null || (id !== undefined && hashFile(bytes) !== id)) return { status: 400 };
+    if (bytes === null || (id !== undefined && sha256Hex(bytes) !== id)) return { status: 400 };
     await this.#files.write(path, bytes);
     this.sentBytes += bytes.length;
     return { status: 200 };

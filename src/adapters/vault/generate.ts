@@ -1,12 +1,12 @@
 // Generates a random secret with the length and alphabet of a policy.
 import { randomInt } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
-import type { SecretPolicy } from '../../ports/vault.ts';
+import type { MintPolicy } from '../../core/spec/ref.ts';
 
 const DIGITS = '0123456789';
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 
-const ALPHABETS: Readonly<Record<SecretPolicy['alphabet'], string>> = {
+const ALPHABETS: Readonly<Record<MintPolicy['alphabet'], string>> = {
   alnum: DIGITS + LETTERS,
   hex: `${DIGITS}abcdef`,
   // This omits the characters that are special to shells, Compose interpolation, YAML or env files: space " ' ` \ $ # %
@@ -15,7 +15,7 @@ const ALPHABETS: Readonly<Record<SecretPolicy['alphabet'], string>> = {
 
 const MAX_LENGTH = 1_024;
 
-export function generateSecret(policy: SecretPolicy): string {
+export function generateSecret(policy: MintPolicy): string {
   if (!Number.isInteger(policy.length) || policy.length < 1 || policy.length > MAX_LENGTH)
     throw new Fault(
       'USAGE',

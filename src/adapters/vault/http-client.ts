@@ -136,12 +136,8 @@ function readCa(path: string): Promise<string> {
 const parseBody = (text: string): VaultResponse['body'] => (text === '' ? {} : parseJsonMap(text));
 
 function parseAddress(text: string): URL {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    throw new Fault('USAGE', 'vault.address is not a valid URL');
-  }
+  const url = URL.parse(text);
+  if (url === null) throw new Fault('USAGE', 'vault.address is not a valid URL');
   // Do not quote the URL, because it may contain a password.
   if (url.username !== '' || url.password !== '' || url.search !== '' || !/^https?:$/.test(url.protocol))
     throw new Fault('USAGE', 'vault.address must be an http or https URL without credentials or a query');

@@ -1,6 +1,6 @@
 // Stores secrets in the KV v2 engine of OpenBao or HashiCorp Vault. Only a 404 from the engine itself means that a
 // secret is missing. Treating other failures that way would regenerate secrets that merely could not be read.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isMap } from '../../core/json.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
@@ -96,13 +96,9 @@ export function openKv2(input: Kv2Input): Vault {
    */
   const checkVersioned = async (): Promise<void> => {
     if (isVersioned === true) return;
-    let mount: ResponseData | undefined;
-    try {
-      mount = (await request('GET', 'the mount', `sys/internal/ui/mounts/${input.mount}`)).body?.data;
-    } catch (error) {
-      // Not every server has this endpoint, and not every token may read it.
-      if (!(error instanceof Fault)) throw error;
-    }
+    // Not every server has this endpoint, and not every token may read it.
+    const response = await request('GET', 'the mount', `sys/internal/ui/mounts/${input.mount}`).catch(ignoreFault);
+    const mount = response?.body?.data;
     isVersioned = mount?.type !== 'kv' || mount.options?.version === '2';
     if (!isVersioned)
       throw new Fault(

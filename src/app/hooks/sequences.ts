@@ -3,6 +3,7 @@
 import { ACTION_KINDS, type HookAction } from '../../core/hook/action.ts';
 import { compileHookChart } from '../../core/hook/compile.ts';
 import type { Safeguards } from '../../core/hook/safeguards.ts';
+import { mapStrings } from '../../core/json.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
@@ -22,12 +23,7 @@ export interface PhaseActions {
 }
 
 /** Returns a deep copy in which every secret placeholder is replaced by its reference. */
-function showSecretRefs<T>(value: T): T {
-  if (typeof value === 'string') return replaceTokens(value, (ref) => ref) as T;
-  if (Array.isArray(value)) return value.map(showSecretRefs) as T;
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, showSecretRefs(item)])) as T;
-}
+const showSecretRefs = <T>(value: T): T => mapStrings(value, (text) => replaceTokens(text, (ref) => ref));
 
 export interface PhaseInput extends StackInput {
   readonly phase: HookPhase;

@@ -1,5 +1,5 @@
 // The shared services of a remote controller. Each method is a request to its API, and holds no rule of its own.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
@@ -154,12 +154,8 @@ export async function connectServices(
     requests: {
       async list({ id } = {}) {
         if (id === undefined) return get(['requests']);
-        try {
-          return [await get<RequestView>(['requests', id])];
-        } catch (error) {
-          if (error instanceof Fault && error.code === 'NOT_FOUND') return [];
-          throw error;
-        }
+        const view = await get<RequestView>(['requests', id]).catch(ignoreCodes('NOT_FOUND'));
+        return view ? [view] : [];
       },
       receipt: ({ id }) => get(['cli', 'requests', id, 'receipt']),
     },

@@ -1,6 +1,6 @@
 // Finds and signals the controller that runs on the same state directory.
 
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 
 /** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
@@ -49,10 +49,5 @@ export async function notifyController(
   fetch = false,
   by?: string,
 ): Promise<boolean> {
-  try {
-    return await triggerReconcile(ctx, stack, fetch, 10_000, by);
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return false;
-    throw error;
-  }
+  return (await triggerReconcile(ctx, stack, fetch, 10_000, by).catch(ignoreCodes('ENGINE_TIMEOUT'))) ?? false;
 }

@@ -5,8 +5,7 @@ import { parseJsonMap } from '../../core/json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Envelope, Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
-import type { SecretName } from './access.ts';
-import { emitAuditEvent, readSecretValue, requireVault } from './access.ts';
+import { emitAuditEvent, readSecretValue, requireVault, type SecretName } from './access.ts';
 import type { SecretValue } from './secrets.ts';
 
 export interface VaultExportResult {

@@ -43,7 +43,7 @@ function quoteString(text: string): string {
 
 export const canonicalBytes = (value: unknown): Uint8Array => Buffer.from(canonicalText(value), 'utf8');
 
-export const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+export const sha256Hex = (bytes: string | Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 /** Returns the maximum nesting depth of a JSON text without parsing it. */
 export function measureJsonDepth(text: string): number {

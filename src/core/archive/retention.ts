@@ -37,8 +37,6 @@ export interface RetentionInput {
   /** Maps archive IDs to the request, drill or group archive that needs them. Pinned archives are always kept. */
   readonly pins: ReadonlyMap<string, string>;
   readonly nowMs: number;
-  /** How long an unpinned safety archive is kept. */
-  readonly safetyMs?: number;
 }
 
 export interface RetentionDecision {
@@ -114,7 +112,7 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
       addReason(archive.id, `the last backup before ${archive.loss}; delete it with \`windlass backups remove\``);
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
-    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < (input.safetyMs ?? SAFETY_RETENTION_MS))
+    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < SAFETY_RETENTION_MS)
       addReason(archive.id, 'recent safety archive');
   }
   return archives.map(({ id, purpose }) => {

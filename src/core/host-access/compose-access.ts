@@ -1,19 +1,10 @@
 // Lists the ways in which a resolved Compose project reaches the host.
 
 import { posix } from 'node:path';
+import { asList } from '../json.ts';
 import { parseGrant } from './grants.ts';
 import { type Boundary, checkBind, checkPath, type HostAccess, type Reach } from './host-access.ts';
-import {
-  allowKeys,
-  always,
-  applyRules,
-  asList,
-  asMap,
-  type Fields,
-  type Rule,
-  type Rules,
-  unless,
-} from './key-rules.ts';
+import { allowKeys, always, applyRules, asMap, type Fields, type Rule, type Rules, unless } from './key-rules.ts';
 
 /** Docker grants these anyway, so `cap_add` only undoes a `cap_drop`. */
 const DEFAULT_CAPABILITIES =

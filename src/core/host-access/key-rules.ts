@@ -1,4 +1,5 @@
 // Judges the keys of a Compose definition. A key without a rule counts as access, because Compose keeps gaining keys.
+import { asList } from '../json.ts';
 import type { Grant } from './grants.ts';
 import type { Boundary, Reach } from './host-access.ts';
 
@@ -7,7 +8,6 @@ export type Rule = (value: unknown, boundary: Boundary, definition: Fields) => r
 export type Rules = Readonly<Record<string, Rule>>;
 
 export const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
-export const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
 
 /** Builds the rules of keys that never reach the host, from their names with white space between them. */
 export const allowKeys = (names: string): Rules =>

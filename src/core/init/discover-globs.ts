@@ -21,9 +21,7 @@ function buildGlob(folder: string, wildcards: number): string {
 /** Matches no `unwanted` folder, and all `wanted` ones that the schema's limits allow. The caller declares the rest another way. */
 export function chooseDiscoverGlobs(wanted: readonly string[], unwanted: readonly string[]): readonly string[] {
   const isExact = (glob: string): boolean => VALID_GLOB.test(glob) && !unwanted.some((path) => matchGlob(glob, path));
-  const siblings = new Map<string, string[]>();
-  for (const folder of wanted)
-    siblings.set(buildGlob(folder, 1), [...(siblings.get(buildGlob(folder, 1)) ?? []), folder]);
+  const siblings = Map.groupBy(wanted, (folder) => buildGlob(folder, 1));
   const exact = [...siblings]
     .flatMap(([glob, folders]) =>
       folders.length > 1 && isExact(glob) ? [glob] : folders.map((folder) => buildGlob(folder, 0)).filter(isExact),

@@ -3,7 +3,8 @@ import { type ComposeProject, parseEscapedProject } from '../compose/project.ts'
 import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
-import { asList, asMap, type Fields } from '../host-access/key-rules.ts';
+import { asMap, type Fields } from '../host-access/key-rules.ts';
+import { asList } from '../json.ts';
 import type { Sandbox } from '../state/desired.ts';
 import { toAnonymousKey } from './private-data.ts';
 import type { Variant } from './variant.ts';

@@ -1,7 +1,7 @@
 // Checks whether a deploy window is open. A window lasts its duration in elapsed time, even across a daylight saving
 // change.
-import { Cron } from 'croner';
 import { getErrorMessage } from '../fault.ts';
+import { parseSchedule } from './schedule.ts';
 
 export interface DeployWindow {
   /** The cron expression for the times at which the window opens. */
@@ -17,26 +17,12 @@ export interface WindowState {
   readonly nextOpenMs: number | null;
 }
 
-/** Expressions are cached, because setting up a time zone is slow and a fleet has few distinct windows. */
-const expressions = new Map<string, Cron>();
-const MAX_EXPRESSIONS = 1_000;
-
-function parseWindow({ allow, timezone }: DeployWindow): Cron {
-  const key = `${timezone}\n${allow}`;
-  const cached = expressions.get(key);
-  if (cached !== undefined) return cached;
-  const expression = new Cron(allow, { timezone, paused: true, mode: '5-part' });
-  if (expressions.size >= MAX_EXPRESSIONS) expressions.clear();
-  expressions.set(key, expression);
-  return expression;
-}
-
 /** Returns why a window is invalid, or null. */
 export function validateWindow(window: DeployWindow): string | null {
   if (!Number.isFinite(window.durationMs) || window.durationMs <= 0) return 'the duration must be greater than zero';
   if (!isTimezone(window.timezone)) return `unknown time zone '${window.timezone}'`;
   try {
-    parseWindow(window);
+    parseSchedule(window.allow, window.timezone);
     return null;
   } catch (error) {
     return getErrorMessage(error).replace(/^CronPattern: /, '');
@@ -56,7 +42,7 @@ export function checkDeployWindows(windows: readonly DeployWindow[], atMs: numbe
   if (windows.length === 0) return { open: true, nextOpenMs: atMs };
   let nextOpenMs: number | null = null;
   for (const window of windows) {
-    const expression = parseWindow(window);
+    const expression = parseSchedule(window.allow, window.timezone).cron;
     // A window is open if it opened less than `durationMs` ago.
     const opened = expression.nextRun(new Date(atMs - window.durationMs))?.getTime() ?? null;
     if (opened !== null && opened <= atMs) return { open: true, nextOpenMs: atMs };

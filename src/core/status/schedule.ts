@@ -18,11 +18,12 @@ const expressions = new Map<string, Expression>();
 const MAX_SPANS = 16;
 const MAX_EXPRESSIONS = 1_000;
 
-function parseSchedule(schedule: string, timezone: string): Expression {
+/** Expressions are cached, because setting up a time zone is slow and a fleet has few distinct ones. */
+export function parseSchedule(schedule: string, timezone: string): Expression {
   const key = `${timezone}\n${schedule}`;
   const cached = expressions.get(key);
   if (cached !== undefined) return cached;
-  const expression = { cron: new Cron(schedule.trim(), { timezone, paused: true, mode: '5-part' }), spans: [] };
+  const expression = { cron: new Cron(schedule, { timezone, paused: true, mode: '5-part' }), spans: [] };
   if (expressions.size >= MAX_EXPRESSIONS) expressions.clear();
   expressions.set(key, expression);
   return expression;
@@ -39,7 +40,7 @@ export function validateSchedule(schedule: string, atMs = 0): string | null {
 
 /** Returns the first run after `afterMs`, or null. Throws for a schedule that `validateSchedule` cannot parse. */
 export function nextRunMs(schedule: string, afterMs: number, timezone = 'UTC'): number | null {
-  const { cron, spans } = parseSchedule(schedule, timezone);
+  const { cron, spans } = parseSchedule(schedule.trim(), timezone);
   const known = spans.find((span) => span.afterMs <= afterMs && afterMs < span.nextMs);
   if (known) return known.nextMs;
   const nextMs = cron.nextRun(new Date(afterMs))?.getTime() ?? null;

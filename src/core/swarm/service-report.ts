@@ -57,7 +57,7 @@ export const getSlot = ({ Slot, NodeID }: SwarmTask): string => String(Slot || (
 export const getTaskName = ({ Spec }: SwarmService, task: SwarmTask): string =>
   `${Spec.Name}.${getSlot(task)}.${task.ID}`;
 
-export const getHostname = ({ nodes }: ObservedSwarm, id: string): string =>
+export const getHostname = ({ nodes }: ObservedSwarm, id = ''): string =>
   nodes.find(({ ID }) => ID === id)?.Description?.Hostname ?? id;
 
 export function reportService(swarm: ObservedSwarm, service: SwarmService): ServiceReport {

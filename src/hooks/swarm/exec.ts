@@ -1,11 +1,12 @@
 // Runs a hook's command in a task's container. Swarm has no API for that, so it goes to the engine of the task's node.
 import { Fault } from '../../core/fault.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../core/swarm/objects.ts';
+import { getHostname } from '../../core/swarm/service-report.ts';
 import { hasEnded, listTasks } from '../../core/swarm/stack-objects.ts';
 import type { ContainerEngine, LogLine } from '../../ports/container-engine.ts';
 import type { ExecRequest } from '../../ports/hooks.ts';
 import { endMarkedCommand, runMarkedCommand } from '../marked-command.ts';
-import { type Cluster, getHostname, pollCluster } from './tasks.ts';
+import { type Cluster, pollCluster } from './tasks.ts';
 
 export interface ExecCluster extends Cluster {
   /** Returns null if no configured node is that node of the Swarm. Throws if that cannot be told. */

@@ -2,11 +2,12 @@
 import { Fault } from '../../core/fault.ts';
 import { toJobServiceName } from '../../core/swarm/job-service.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../core/swarm/objects.ts';
+import { getHostname } from '../../core/swarm/service-report.ts';
 import { hasEnded, isOnDownNode, listTasks } from '../../core/swarm/stack-objects.ts';
 import type { LogLine } from '../../ports/container-engine.ts';
 import type { JobState } from '../../ports/hooks.ts';
 import { TaskOutput } from './task-output.ts';
-import { type Cluster, getHostname, pollCluster } from './tasks.ts';
+import { type Cluster, pollCluster } from './tasks.ts';
 
 /** The exit code of a process that SIGTERM ended. Swarm does not keep that of a stopped job. */
 const STOPPED_EXIT_CODE = 143;

@@ -11,9 +11,6 @@ export interface Cluster {
 const FIRST_POLL_MS = 200;
 const MAX_POLL_MS = 2_000;
 
-export const getHostname = ({ nodes }: ObservedSwarm, nodeId = ''): string =>
-  nodes.find(({ ID }) => ID === nodeId)?.Description?.Hostname ?? nodeId;
-
 /** Observes the cluster until `check` returns a value. Swarm has no events for tasks. */
 export async function pollCluster<T>(
   { swarm, clock }: Cluster,

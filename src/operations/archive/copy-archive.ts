@@ -1,6 +1,6 @@
 // Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
 import { type BlobRef, findResticLocation, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
-import { asFault } from '../../core/fault.ts';
+import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CopiedSnapshots, SnapshotCopier } from '../../ports/blob-repository.ts';
@@ -114,13 +114,6 @@ async function isBlobIntact({ digest }: BlobRef, { to, signal }: CopyOptions): P
 }
 
 async function hasManifest(store: ArchiveStore, id: string): Promise<boolean> {
-  try {
-    await store.manifest(id);
-    return true;
-  } catch (error) {
-    const { code } = asFault(error, 'ARCHIVE_FAILED');
-    // A damaged manifest counts as missing, so that it is rewritten.
-    if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
-    throw error;
-  }
+  // A damaged manifest counts as missing, so that it is rewritten.
+  return (await store.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) !== null;
 }

@@ -3,8 +3,7 @@
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import { isInInventory } from '../../state/inventory.ts';
-import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';
-import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
+import { type BackupResult, GROUP_BACKUP_EXPIRY_MS, type GroupBackupProgress } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { type BackupOptions, backup } from './backup.ts';
 

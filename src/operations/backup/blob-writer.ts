@@ -1,6 +1,7 @@
 // Writes the blobs of a backup, and finds those of the stack's last backup.
 import type { BlobRef, Manifest } from '../../core/archive/manifest.ts';
-import { Fault } from '../../core/fault.ts';
+import { toStream } from '../../core/async/to-stream.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -42,14 +43,6 @@ export function createBlobWriter(
 export async function readLastManifest({ archives, state }: Dependencies, stack: string): Promise<Manifest | null> {
   const last = state.stack.lastBackups.get(stack);
   if (!archives || !last) return null;
-  try {
-    return (await readArchive({ ...archives, store: archives.own ?? archives.store }, last.archive)).manifest;
-  } catch (error) {
-    if (!(error instanceof Fault)) throw error;
-    return null;
-  }
-}
-
-async function* toStream(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
+  const store = archives.own ?? archives.store;
+  return (await readArchive({ ...archives, store }, last.archive).catch(ignoreFault))?.manifest ?? null;
 }

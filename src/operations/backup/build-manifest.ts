@@ -2,11 +2,11 @@
 
 import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
-import type { Manifest } from '../../core/archive/manifest.ts';
 import {
   type DatabaseRecord,
   FILES_MANIFEST_VERSION,
   MANIFEST_VERSION,
+  type Manifest,
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';

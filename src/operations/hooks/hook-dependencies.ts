@@ -11,8 +11,7 @@ import { formatStackId, getNodeName, getProjectName } from '../../core/state/sta
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
 import type { HookDeps } from '../../hooks/run.ts';
-import type { ClusterKey } from '../../refs/cluster.ts';
-import { createClusterResolver } from '../../refs/cluster.ts';
+import { type ClusterKey, createClusterResolver } from '../../refs/cluster.ts';
 import { createDnsResolver } from '../../refs/dns.ts';
 import type { Facts } from '../../refs/facts.ts';
 import { resolveHookRef } from '../../refs/hook.ts';

@@ -1,5 +1,5 @@
 // Finds the file position of a hook or job field for an error. It parses the file again, as stacks keep no positions.
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { findDeclaredPath } from '../../core/hook/plan-actions.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { listDeclaredActions } from '../../core/render/hooks.ts';
@@ -54,10 +54,6 @@ async function readDocument(
     return settings.bundled[`${layout.app.name}${file.slice(layout.app.directory.length)}`] ?? null;
   const entry = listing.entries.find((candidate) => candidate.path === file);
   if (!entry) return null;
-  try {
-    return Buffer.from(await source.blob(entry.oid, MAX_SPEC_BYTES)).toString('utf8');
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
+  const bytes = await source.blob(entry.oid, MAX_SPEC_BYTES).catch(ignoreFault);
+  return bytes && Buffer.from(bytes).toString('utf8');
 }

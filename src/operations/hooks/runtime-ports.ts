@@ -1,5 +1,5 @@
 // Selects the hook ports of a stack's runtime, and connects them to the stack's node.
-import { Fault } from '../../core/fault.ts';
+import { ignoreCodes } from '../../core/fault.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
 import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
@@ -25,12 +25,8 @@ export function createRuntimePorts(
       createService: (spec, desired, model, signal) => createHookService(ctx, spec, desired, model, signal),
       placeJob: (spec, desired, signal) => placeJob(ctx, spec, desired, signal),
       async findEngine(observed, nodeId, signal) {
-        try {
-          return (await findNodeContext(ctx, observed, nodeId, signal)).deps.engine;
-        } catch (error) {
-          if (error instanceof Fault && error.code === 'SWARM_NODE_UNKNOWN') return null;
-          throw error;
-        }
+        const node = await findNodeContext(ctx, observed, nodeId, signal).catch(ignoreCodes('SWARM_NODE_UNKNOWN'));
+        return node?.deps.engine ?? null;
       },
     },
     stack,

@@ -15,6 +15,7 @@ import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { type ComposeHookInput, loadComposeHookInput, selectService } from '../runtime/compose/compose-hook-input.ts';
+import { isRunning } from '../runtime/compose/select-restart.ts';
 import { isOneShot, RestartWatch } from './restart-watch.ts';
 
 export interface StopOptions {
@@ -28,8 +29,6 @@ export interface RestartOptions extends StopOptions {
   /** Ends only that wait. The containers start in order all the same. */
   readonly cancelWait?: AbortSignal;
 }
-
-const isUp = ({ state }: ObservedContainer): boolean => state === 'running' || state === 'restarting';
 
 const listJoinedIds = ({ detail }: ObservedContainer): readonly string[] =>
   detail?.shares.flatMap(({ what, id }) => (what === 'volumes' ? [] : [id])) ?? [];
@@ -47,7 +46,7 @@ export async function planQuiesce(
   modes: ReadonlyMap<string, Quiesce>,
   note?: (line: string) => void,
 ): Promise<readonly QuiescedContainer[]> {
-  const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isUp);
+  const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isRunning);
   const declared = sortByStartOrder(findInInventory(ctx.deps, stack)?.desired.services ?? []).map(({ name }) => name);
   const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
   const planned: QuiescedContainer[] = [];
@@ -214,14 +213,14 @@ class RestartRun {
     for (const { id, state } of replicas) if (state === 'paused') await engine.unpause(id, signal);
     const spec = this.#findService(name);
     const due = replicas.filter((container) => {
-      const isStopped = !isUp(container) && container.state !== 'paused';
+      const isStopped = !isRunning(container) && container.state !== 'paused';
       const wasStopped = this.#quiesced.some(({ id, how }) => id === container.id && how === 'stop');
       // A one-shot that was not interrupted must not run a second time.
       if (!wasStopped && isOneShot(findInInventory(this.#ctx.deps, this.#stack), name)) return false;
       return isStopped || hasLostNamespace(container, containers, this.#started);
     });
     if (due.length === 0) return;
-    const cutOff = due.filter((container) => isUp(container) || container.state === 'paused');
+    const cutOff = due.filter((container) => isRunning(container) || container.state === 'paused');
     if (cutOff.length > 0) {
       const stops = cutOff.map(({ id }) => ({ id, how: 'stop' as const }));
       await stopContainers(this.#ctx, this.#stack, stops, { signal });
@@ -271,7 +270,7 @@ async function rejoinOtherStacks(
     const index = await ctx.observer.observe([project]);
     const parents = index.observed.containers.filter(({ id }) => quiesced.some((container) => container.id === id));
     const cutOff = listProjectContainers(index, project).filter(
-      (container) => isUp(container) && hasLostNamespace(container, parents),
+      (container) => isRunning(container) && hasLostNamespace(container, parents),
     );
     if (cutOff.length === 0) continue;
     const fault = await catchRefusal(

@@ -16,6 +16,8 @@ export const leavesRepository = (path: string): boolean => `${path}/`.startsWith
 /** The place in a stack's tree that stands in for a path outside the repository. */
 export const toOutsidePath = (path: string): string => `.outside/${path.replaceAll('..', '__')}`;
 
+export const toTreeName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
+
 /** Use it where a path may leave the repository, because the root does not contain such a path. */
 export const isAtOrBelow = (path: string, folder: string): boolean =>
   folder === '' ? !leavesRepository(path) : isWithin(path, folder);

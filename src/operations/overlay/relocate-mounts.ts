@@ -1,7 +1,7 @@
 // The resolve stage that points mount sources at the overlay.
 
-import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { parseProject } from '../../core/compose/project.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -52,7 +52,8 @@ export async function isPlacementCurrent(
   { placement }: Desired,
 ): Promise<boolean> {
   return (
-    !placement || placement.digest === sha256(JSON.stringify(await findOverlayMounts(deps, request, placement.sources)))
+    !placement ||
+    placement.digest === sha256Hex(JSON.stringify(await findOverlayMounts(deps, request, placement.sources)))
   );
 }
 
@@ -90,7 +91,7 @@ async function recordMounts(
   const paths = [...new Set(mounts.map(({ overlayPath }) => overlayPath))].sort();
   resolution.desiredFields = {
     ...resolution.desiredFields,
-    placement: { sources, digest: sha256(JSON.stringify(mounts)) },
+    placement: { sources, digest: sha256Hex(JSON.stringify(mounts)) },
     ...(paths.length > 0 ? { overlay: { directory, projectPath: getProjectPath(resolution.stack), paths } } : {}),
   };
   const overlayContent = new Map<string, OverlayContent>();
@@ -101,7 +102,7 @@ async function recordMounts(
     const content = await readContent(resolution.deps, location);
     if (kind === 'bind') {
       if (!overlayContent.has(location)) overlayContent.set(location, { version: fingerprint });
-    } else overlayContent.set(location, { version: sha256(content ?? fingerprint) });
+    } else overlayContent.set(location, { version: sha256Hex(content ?? fingerprint) });
     if (content === null) continue;
     resolution.hostFiles.set(location, {
       path: location,
@@ -158,5 +159,3 @@ async function readContent({ hostFiles }: Dependencies, location: string): Promi
 
 const isFromArchive = ({ source }: Dependencies, { snapshot }: ResolveRequest): boolean =>
   Boolean(source.variant?.(snapshot.revision.commit));
-
-const sha256 = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');

@@ -1,5 +1,5 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Pin } from '../../state/records/files.ts';
 import type { State } from '../../state/state.ts';
@@ -47,10 +47,6 @@ export async function rememberOverlayIfSafe(deps: Dependencies): Promise<void> {
   if (hostFiles.isOverlayOnNode || hostFiles.overlay === storedOverlay(state)) return;
   const users = store.allApplied().filter(({ stack }) => !hasNodeOverlay(deps, stack));
   if (users.some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay)) return;
-  try {
-    await rememberOverlay(deps);
-  } catch (error) {
-    // Each stack reports an unavailable overlay when it is resolved.
-    if (!(error instanceof Fault)) throw error;
-  }
+  // Each stack reports an unavailable overlay when it is resolved.
+  await rememberOverlay(deps).catch(ignoreFault);
 }

@@ -1,7 +1,7 @@
 // A source that also has the commit that merging a pull request would create. That commit exists only in memory.
 import { createHash } from 'node:crypto';
 import { mergeText } from '../../core/diff/merge-text.ts';
-import { Fault } from '../../core/fault.ts';
+import { type Fault, ignoreCodes } from '../../core/fault.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
@@ -37,12 +37,9 @@ async function mergeFile(source: Source, versions: readonly TreeEntry[]): Promis
   const texts: string[] = [];
   for (const { mode, oid } of versions) {
     if (mode !== '100644' && mode !== '100755') return null;
-    try {
-      texts.push(Buffer.from(await source.blob(oid, MAX_TEXT_BYTES)).toString('latin1'));
-    } catch (error) {
-      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return null;
-      throw error;
-    }
+    const bytes = await source.blob(oid, MAX_TEXT_BYTES).catch(ignoreCodes('GIT_TOO_LARGE'));
+    if (bytes === null) return null;
+    texts.push(Buffer.from(bytes).toString('latin1'));
   }
   const [base = '', ours = '', theirs = ''] = texts;
   const merged = texts.some((text) => text.includes('\0')) ? null : mergeText(base, ours, theirs);

@@ -1,27 +1,20 @@
 // Prepares a resolved Compose project for display by masking secret tokens and secret values.
 import { parseEscapedProject } from '../../core/compose/project.ts';
-import { getAt } from '../../core/json.ts';
+import { getAt, mapStrings } from '../../core/json.ts';
 import { displayField, HIDDEN } from '../../core/render/secrets/secret-values.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Desired } from '../../core/state/desired.ts';
 
 /** Returns the project as JSON data. Variables and build arguments that are masked in `desired` become `(secret)`. */
 export function maskModel(text: string, desired: Desired, redact: (text: string) => string): unknown {
-  const model = redactValues(parseEscapedProject(replaceTokens(text, () => HIDDEN)), redact);
+  // Only string values are redacted, so that redaction cannot break the JSON structure.
+  const model = mapStrings(parseEscapedProject(replaceTokens(text, () => HIDDEN)), redact);
   for (const service of desired.services)
     for (const [path, value] of Object.entries(service.fields)) {
       if (displayField(path, value) !== HIDDEN) continue;
       maskField(getAt(model, ['services', service.name]), path);
     }
   return model;
-}
-
-/** Redacts only string values, so that redaction cannot break the JSON structure. */
-function redactValues(value: unknown, redact: (text: string) => string): unknown {
-  if (typeof value === 'string') return redact(value);
-  if (Array.isArray(value)) return value.map((item) => redactValues(item, redact));
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, redactValues(item, redact)]));
 }
 
 /** Keys may contain dots, so every way to split the path is tried. */

@@ -3,16 +3,11 @@
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { OperationContext } from '../context.ts';
 import { withLeases } from '../guards/with-leases.ts';
+import type { CompletedPhases } from '../hooks/completed-phases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-
-/** Persists the completed phases, so that they do not run again after a crash. */
-export interface CompletedPhaseLog {
-  has(phase: string): boolean;
-  add(phase: string): void;
-}
 
 export interface TransferHookOptions {
   /** The ID of the request, which ends the post phase if it fails. */
@@ -20,7 +15,8 @@ export interface TransferHookOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
   readonly startedAtMs: number;
-  readonly completedPhases: CompletedPhaseLog;
+  /** Persists the completed phases, so that they do not run again after a crash. */
+  readonly completedPhases: CompletedPhases;
 }
 
 /** Skips the hooks of a stack that is not deployed. Stops at the first failed phase and throws its Fault. */

@@ -1,7 +1,6 @@
 // A node: one Docker engine with its ports, its shared observer and its runtimes.
 import { Fault } from '../../core/fault.ts';
-import type { RuntimeKind } from '../../core/state/placement.ts';
-import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
+import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
 import type { NodePorts } from '../../ports/node.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listSwarmStacks } from '../nodes/cluster-identity.ts';

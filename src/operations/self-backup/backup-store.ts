@@ -1,4 +1,5 @@
 // Lists, reads and writes the controller's backups in one store. Whatever its key did not sign does not exist here.
+import { toStream } from '../../core/async/to-stream.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { type ControllerBackup, parseBackup } from '../../core/self-backup/contents.ts';
 import {
@@ -64,7 +65,7 @@ export class BackupStore {
   /** Without `sealed`, it stores a probe. */
   async put(rank: Rank, sealed: Uint8Array | null, signal: AbortSignal): Promise<BackupEntry> {
     const { store } = this.place;
-    const blob = sealed && (await store.putBlob(yieldOnce(sealed), signal));
+    const blob = sealed && (await store.putBlob(toStream(sealed), signal));
     try {
       const bytes = encodeEntry(this.#controller, { ...rank, blob });
       const entry = { ...rank, blob, id: await store.putManifest(bytes, this.#seal.sign(bytes)) };
@@ -82,8 +83,4 @@ export class BackupStore {
     for (const id of [...expired.map(({ id }) => id), ...this.#unusable]) await this.place.store.remove(id);
     await this.place.store.collect();
   }
-}
-
-async function* yieldOnce(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }

@@ -1,6 +1,6 @@
 // Answers the loader's requests for one commit, and tracks the answers that can change while the commit stays the same.
 import { isAbsolute, join, resolve } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { LoadRequest, Query, Text } from '../../core/spec/loaded.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Listing } from '../../core/state/listing.ts';
@@ -87,13 +87,8 @@ export class RequestReader {
   async #readTracked(path: string, requiresUtf8: boolean): Promise<Text> {
     const oid = this.#oids.get(path);
     if (!oid) return { refused: 'missing' };
-    let bytes: Uint8Array;
-    try {
-      bytes = await this.#deps.source.blob(oid, MAX_TEXT_BYTES);
-    } catch (error) {
-      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return { refused: 'too-large' };
-      throw error;
-    }
+    const bytes = await this.#deps.source.blob(oid, MAX_TEXT_BYTES).catch(ignoreCodes('GIT_TOO_LARGE'));
+    if (bytes === null) return { refused: 'too-large' };
     try {
       return new TextDecoder('utf-8', { fatal: requiresUtf8 }).decode(bytes);
     } catch {

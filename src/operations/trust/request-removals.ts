@@ -4,13 +4,7 @@ import { computeBlobOid } from '../../core/blob-oid.ts';
 import { parseRequestPath } from '../../core/trust/request/request-file.ts';
 import type { RawGitObject } from '../../core/trust/signature/verify-signature.ts';
 import { getStatementCommit } from '../../core/trust/statement-commit.ts';
-
-/** A change below requests/. `oid` is the new blob, or null if the path is no longer a regular file. */
-export interface RequestChange {
-  readonly commit: string;
-  readonly path: string;
-  readonly oid: string | null;
-}
+import type { FileChange } from '../../ports/clone.ts';
 
 /** Whether `ancestor` is an ancestor of `commit` or the same commit. */
 export type Descends = (commit: string, ancestor: string) => Promise<boolean>;
@@ -20,7 +14,7 @@ export type Descends = (commit: string, ancestor: string) => Promise<boolean>;
  * parents of each merge. Removing a later copy does not cancel the original, because anyone can push a copy.
  */
 export async function findRemovals(
-  changes: readonly RequestChange[],
+  changes: readonly FileChange[],
   request: { readonly path: string; readonly bytes: Uint8Array },
   descends: Descends,
 ): Promise<readonly string[]> {

@@ -6,6 +6,7 @@ import { MAX_STATEMENTS } from '../../core/trust/request/evaluate-request.ts';
 import type { SeenStatement } from '../../core/trust/request/request-evaluation.ts';
 import { parseStatement, type Statement, verifyStatement } from '../../core/trust/statement.ts';
 import { getStatementCommit } from '../../core/trust/statement-commit.ts';
+import type { FileChange } from '../../ports/clone.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -13,7 +14,7 @@ import { descendsFrom } from '../source/accept-revision.ts';
 import { storeCancellation } from './cancellations.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
 import type { RecordedRemoval } from './recorded-removals.ts';
-import { findLaterRemoval, findRemovals, type RequestChange } from './request-removals.ts';
+import { findLaterRemoval, findRemovals } from './request-removals.ts';
 import { readAllStatements } from './statement-index.ts';
 
 /** Reads the statements about these files from the repository and from the ledger, by object ID. */
@@ -87,7 +88,7 @@ export interface RequestHistory {
   readonly path: string;
   readonly bytes: Uint8Array;
   /** The changes below requests/. */
-  readonly changes: readonly RequestChange[];
+  readonly changes: readonly FileChange[];
   readonly recordedRemovals: ReadonlyMap<string, RecordedRemoval>;
 }
 

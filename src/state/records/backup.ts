@@ -53,15 +53,7 @@ export interface GroupBackupProgress {
 }
 
 /** Tracks consecutive replication failures. */
-export interface FailingReplica {
-  readonly failures: number;
-  readonly sinceMs: number;
-  /** The earliest time of the next retry. */
-  readonly nextMs: number;
-  readonly code: string;
-  /** The last error message, with secrets redacted. */
-  readonly message: string;
-}
+export type FailingReplica = FailingBackup;
 
 /** The progress record of a crashed group backup expires after this time. */
 export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;

@@ -7,8 +7,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type EmbeddedVault, openVault } from '../../../src/adapters/vault/embedded.ts';
 import { generateSecret } from '../../../src/adapters/vault/generate.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
+import type { MintPolicy } from '../../../src/core/spec/ref.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
-import type { Scope, SecretPolicy } from '../../../src/ports/vault.ts';
+import type { Scope } from '../../../src/ports/vault.ts';
 
 let directory: string;
 let opened: EmbeddedVault[];
@@ -25,7 +26,7 @@ afterEach(() => {
 });
 
 const clock: Clock = { nowMs: () => 42, sleep: async () => {}, random: () => 0, id: () => '' };
-const policy: SecretPolicy = { length: 24, alphabet: 'alnum' };
+const policy: MintPolicy = { length: 24, alphabet: 'alnum' };
 
 function open(key?: string): EmbeddedVault {
   const redactor = { add: (value: string) => void redacted.push(value) };

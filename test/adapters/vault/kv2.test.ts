@@ -1,10 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../../src/adapters/vault/kv2.ts';
+import type { MintPolicy } from '../../../src/core/spec/ref.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
-import type { Scope, SecretPolicy, Vault } from '../../../src/ports/vault.ts';
+import type { Scope, Vault } from '../../../src/ports/vault.ts';
 import { type Kv2Double, type Misbehave, startKv2 } from './kv2-double.ts';
 
-const policy: SecretPolicy = { length: 24, alphabet: 'alnum' };
+const policy: MintPolicy = { length: 24, alphabet: 'alnum' };
 
 let store: Kv2Double;
 let redacted: string[];

@@ -19,23 +19,13 @@ export const FILE_MODE = 0o400;
 
 /** Whether `path` is a regular file and, if `sizeBytes` is given, has that size. */
 export async function isFile(path: string, sizeBytes?: number): Promise<boolean> {
-  try {
-    const stats = await stat(path);
-    return stats.isFile() && (sizeBytes === undefined || stats.size === sizeBytes);
-  } catch (error) {
-    if (getErrnoCode(error) === 'ENOENT') return false;
-    throw error;
-  }
+  const stats = await stat(path).catch(nullIfMissing);
+  if (stats === null) return false;
+  return stats.isFile() && (sizeBytes === undefined || stats.size === sizeBytes);
 }
 
 export async function exists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if (getErrnoCode(error) === 'ENOENT') return false;
-    throw error;
-  }
+  return (await stat(path).catch(nullIfMissing)) !== null;
 }
 
 /** Writes `source` to a new file, syncs it and returns its digest. Each chunk is hashed while it is being written. */

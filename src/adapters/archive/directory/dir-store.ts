@@ -29,7 +29,6 @@ import { withStoreLock } from '../store-lock.ts';
 import {
   assertNotGroupMember,
   assertReferencesExist,
-  classifyReadError,
   loadStoredManifest,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
@@ -220,12 +219,7 @@ export class DirStore implements ArchiveStore {
   }
 
   verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
-    const readBlob = (digest: string) => this.readBlob(digest, signal);
-    return verifyArchive(id, {
-      read: (archiveId) => this.#readManifest(archiveId),
-      readBlob,
-      classifyError: classifyReadError,
-    });
+    return verifyArchive(this, id, signal);
   }
 
   async freeBytes(): Promise<number | null> {

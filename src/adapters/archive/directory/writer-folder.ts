@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
+import { nullIfMissing } from '../../files/errno.ts';
 import { type HeldLock, tryLock } from '../store-lock.ts';
 
 const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
@@ -108,11 +108,5 @@ async function listFolder(folder: string): Promise<readonly string[]> {
 
 /** Awaits a removal, and returns false if the file did not exist. */
 export async function removeIfExists(removal: Promise<void>): Promise<boolean> {
-  try {
-    await removal;
-    return true;
-  } catch (error) {
-    if (getErrnoCode(error) === 'ENOENT') return false;
-    throw error;
-  }
+  return (await removal.catch(nullIfMissing)) !== null;
 }

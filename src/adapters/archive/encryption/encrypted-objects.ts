@@ -54,10 +54,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     const bytes = encryptedKey === null ? null : await this.#objects.read(encryptedKey, toEncryptedSize(maxBytes));
     if (encryptedKey === null || bytes === null)
       return (await this.#mayExistInPlain(key)) ? await this.#objects.read(key, maxBytes) : null;
-    const chunks: Uint8Array[] = [];
     const [prefix, payload] = [bytes.subarray(0, AGE_PREFIX_BYTES), bytes.subarray(AGE_PREFIX_BYTES)];
-    for await (const chunk of this.#decrypt(encryptedKey, prefix, [payload], 0)) chunks.push(chunk);
-    return Buffer.concat(chunks);
+    return Buffer.concat(await Array.fromAsync(this.#decrypt(encryptedKey, prefix, [payload], 0)));
   }
 
   async stream(

@@ -23,7 +23,6 @@ import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import {
   assertNotGroupMember,
   assertReferencesExist,
-  classifyReadError,
   isContentFault,
   loadStoredManifest,
   MAX_SIGNATURE_BYTES,
@@ -252,10 +251,8 @@ export class RemoteStore implements ArchiveStore {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
     if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
-    let done = (): void => {};
-    this.#collecting = new Promise((resolve) => {
-      done = resolve;
-    });
+    const { promise, resolve: done } = Promise.withResolvers<void>();
+    this.#collecting = promise;
     try {
       return await this.#mapErrors('cannot garbage-collect the archive store', () => this.#collect(pinned));
     } finally {
@@ -300,12 +297,7 @@ export class RemoteStore implements ArchiveStore {
   }
 
   verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
-    const readBlob = (digest: string) => this.readBlob(digest, signal);
-    return verifyArchive(id, {
-      read: (archiveId) => this.#readManifest(archiveId),
-      readBlob,
-      classifyError: classifyReadError,
-    });
+    return verifyArchive(this, id, signal);
   }
 
   async freeBytes(): Promise<number | null> {
@@ -359,14 +351,7 @@ export class RemoteStore implements ArchiveStore {
   }
 
   async #hasIntactManifest(id: string): Promise<boolean> {
-    try {
-      await this.manifest(id);
-      return true;
-    } catch (error) {
-      const { code } = asFault(error, 'ARCHIVE_FAILED');
-      if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
-      throw error;
-    }
+    return (await this.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) !== null;
   }
 
   async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {

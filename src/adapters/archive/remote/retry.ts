@@ -66,10 +66,7 @@ export async function withDeadline<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();
-  let interrupt: (error: Error) => void = () => {};
-  const interrupted = new Promise<never>((_, reject) => {
-    interrupt = reject;
-  });
+  const { promise: interrupted, reject: interrupt } = Promise.withResolvers<never>();
   const timer = setTimeout(() => {
     const error = new TransientError(`no response within ${deadlineMs / 1000} s`);
     controller.abort(error);

@@ -63,11 +63,9 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   async read(key: string, maxBytes: number): Promise<Uint8Array | null> {
     return await this.#withRetry(`cannot read ${key}`, async () => {
-      const chunks: Uint8Array[] = [];
       const stream = await this.#open(key, 0, undefined, maxBytes);
       if (stream === null) return null;
-      for await (const chunk of stream) chunks.push(chunk);
-      return Buffer.concat(chunks);
+      return Buffer.concat(await Array.fromAsync(stream));
     });
   }
 

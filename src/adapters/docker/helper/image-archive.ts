@@ -1,8 +1,8 @@
 // Builds the helper image from the controller's own GNU programs and their libraries, so that it needs no registry.
-import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
+import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import type { Programs } from '../../process/run.ts';
 import { packTar, type TarEntry } from './tar-format.ts';
 
@@ -58,9 +58,9 @@ export async function buildImageArchive(run: Programs['run']): Promise<ImageArch
     architecture: OWN_ARCHITECTURE,
     os: 'linux',
     config: { Env: ['PATH=/usr/bin', `LD_LIBRARY_PATH=${libraryPath}`] },
-    rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(layer)}`] },
+    rootfs: { type: 'layers', diff_ids: [`sha256:${sha256Hex(layer)}`] },
   });
-  const name = `${REPOSITORY}:${sha256(config).slice(0, 16)}`;
+  const name = `${REPOSITORY}:${sha256Hex(config).slice(0, 16)}`;
   const manifest = encodeJson([{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }]);
   const files = Object.entries({ 'manifest.json': manifest, 'config.json': config, 'layer.tar': layer });
   return { name, pack: () => packTar(files.map(([path, content]) => ({ path, kind: 'file', content }))) };
@@ -82,4 +82,3 @@ async function readEntry(source: string, target: string): Promise<TarEntry> {
 }
 
 const encodeJson = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
-const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');

@@ -5,11 +5,9 @@ import { basename, join, resolve } from 'node:path';
 import { computeBlobOid } from '../../../core/blob-oid.ts';
 import type { Checkout } from '../../../core/init/checkout.ts';
 import { MAX_TEXT_BYTES } from '../../../core/spec/yaml.ts';
+import { isAbsent } from '../../files/errno.ts';
 import { run } from '../../process/run.ts';
 import { openCloneGit } from './run-git.ts';
-
-const isAbsent = (error: unknown): boolean =>
-  ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
 
 export async function openCheckout(folder: string): Promise<Checkout> {
   const git = openCloneGit({ folder: resolve(folder), run, env: process.env });

@@ -14,13 +14,13 @@ import type {
 } from '../../../ports/clone.ts';
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import type { StatusReader } from '../../../ports/status-ref.ts';
-import { type Run, run } from '../../process/run.ts';
+import { run } from '../../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
 import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
 import { openRemote } from './remote.ts';
-import { type CloneGit, openCloneGit, tailGitOutput, toCommitFault } from './run-git.ts';
+import { type CloneGit, type CloneOptions, openCloneGit, tailGitOutput, toCommitFault } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
 import { writeCommit } from './write-commit.ts';
 
@@ -29,14 +29,6 @@ const MAX_STATEMENTS = 20_000;
 const IN_PROGRESS_MARKERS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
 const TRAILER = '^Windlass-Type: ';
 const SIGNATURE_END = /\n-----END [A-Z ]+-----\s*$/;
-
-export interface CloneOptions {
-  /** Any folder inside the working tree. */
-  readonly folder: string;
-  readonly run: Run;
-  /** The operator's environment. Git receives only the variables that signing needs. */
-  readonly env: Readonly<Record<string, string | undefined>>;
-}
 
 /** Throws CLONE_REFUSED if the folder is not in a git working tree. */
 export async function openClone({ folder, run, env }: CloneOptions): Promise<Clone> {

@@ -4,8 +4,8 @@ import { Fault } from '../../../core/fault.ts';
 import type { CloneRemote, PushInput, PushResult, RemoteRef } from '../../../ports/clone-remote.ts';
 import { FETCHED } from '../../../ports/clone-remote.ts';
 import { redactor } from '../../process/redact.ts';
-import { ProcessError, type Run, type RunOutput } from '../../process/run.ts';
-import { type CloneGit, tailGitOutput } from './run-git.ts';
+import { ProcessError, type RunOutput } from '../../process/run.ts';
+import { type CloneGit, type CloneOptions, tailGitOutput } from './run-git.ts';
 
 const NETWORK_MS = 5 * 60_000;
 const CREDENTIAL_MS = 20_000;
@@ -23,17 +23,11 @@ const SOURCES = [
  */
 const WITHHELD_VARIABLE = /^(?:WINDLASS_|GIT_(?:DIR|WORK_TREE|INDEX_FILE|COMMON_DIR|OBJECT_DIRECTORY|NAMESPACE)$)/;
 
-interface RemoteSystem {
-  readonly folder: string;
-  readonly run: Run;
-  readonly env: Readonly<Record<string, string | undefined>>;
-}
-
 /** Leaves out the login of a URL, which may be a token. */
 export const describeRemote = (target: string): string => target.replace(/^(https?:\/\/)[^/]*@/i, '$1');
 
 /** `wanted` is a name, URL or path, and defaults to `origin`, or to the only remote. Returns null if the clone has none. */
-export async function openRemote(git: CloneGit, system: RemoteSystem, wanted?: string): Promise<CloneRemote | null> {
+export async function openRemote(git: CloneGit, system: CloneOptions, wanted?: string): Promise<CloneRemote | null> {
   const names = (await git.run(['remote'])).stdout.split('\n').filter((line) => line !== '');
   if (wanted === undefined && names.length === 0) return null;
   const name = wanted ?? (names.length === 1 ? names[0]! : 'origin');
@@ -53,9 +47,9 @@ class GitRemote implements CloneRemote {
   readonly isConfigured: boolean;
   readonly #target: string;
   readonly #git: CloneGit;
-  readonly #system: RemoteSystem;
+  readonly #system: CloneOptions;
 
-  constructor(target: string, url: string, git: CloneGit, system: RemoteSystem) {
+  constructor(target: string, url: string, git: CloneGit, system: CloneOptions) {
     this.name = describeRemote(target);
     this.isConfigured = target !== url;
     this.#target = target;

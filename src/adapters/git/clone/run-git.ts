@@ -48,6 +48,14 @@ const READ_MS = 60_000;
 const SIGN_MS = 5 * 60_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
+export interface CloneOptions {
+  /** Any folder inside the working tree. */
+  readonly folder: string;
+  readonly run: Run;
+  /** The operator's environment. `openCloneGit` passes on only the variables that signing needs. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
 export interface CloneGit {
   /** Returns the result for any exit code. */
   tryRun(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
@@ -88,12 +96,7 @@ function findTerminal(): string | null {
   }
 }
 
-export function openCloneGit(options: {
-  readonly folder: string;
-  readonly run: Run;
-  readonly env: Readonly<Record<string, string | undefined>>;
-  readonly index?: string;
-}): CloneGit {
+export function openCloneGit(options: CloneOptions & { readonly index?: string }): CloneGit {
   const { folder, run, index } = options;
   const buildInput = (args: readonly string[], overrides: Partial<RunInput>): RunInput => ({
     program: 'git',

@@ -4,19 +4,12 @@ import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { parseKeyLine } from '../../../core/trust/ssh/allowed-signers.ts';
 import type { SigningConfig } from '../../../ports/clone.ts';
-import type { Run } from '../../process/run.ts';
-import { buildOperatorEnvironment, type CloneGit } from './run-git.ts';
+import { buildOperatorEnvironment, type CloneGit, type CloneOptions } from './run-git.ts';
 
 const GPG_MS = 20_000;
 const MAX_KEY_BYTES = 64 * 1024;
 
-export interface SigningSystem {
-  readonly run: Run;
-  readonly env: Readonly<Record<string, string | undefined>>;
-  readonly folder: string;
-}
-
-export async function readSigningSetup(git: CloneGit, system: SigningSystem): Promise<SigningConfig> {
+export async function readSigningSetup(git: CloneGit, system: CloneOptions): Promise<SigningConfig> {
   const { stdout } = await git.tryRun(['config', '-z', '--get-regexp', '^(gpg|user|commit)\\.']);
   const settings = new Map<string, string>();
   // In git config, the last value wins and a key without a value means true.
@@ -42,11 +35,11 @@ export async function readSigningSetup(git: CloneGit, system: SigningSystem): Pr
   return { format: 'openpgp', isWanted, hasKey: key !== '' || fingerprint !== null, fingerprint };
 }
 
-const expandHome = (path: string, { env }: Pick<SigningSystem, 'env'>): string =>
+const expandHome = (path: string, { env }: Pick<CloneOptions, 'env'>): string =>
   path.startsWith('~/') ? join(env['HOME'] ?? homedir(), path.slice(2)) : path;
 
 /** `key` is a literal public key or the path of a key file. For a private key, git reads the `.pub` file next to it. */
-async function readSshFingerprint(key: string, { env, folder }: SigningSystem): Promise<string | null> {
+async function readSshFingerprint(key: string, { env, folder }: CloneOptions): Promise<string | null> {
   if (key === '') return null;
   const line = key.startsWith('key::') ? key.slice('key::'.length) : key;
   if (/^(?:ssh|ecdsa|sk)-\S+ \S/.test(line)) return parseFingerprint(line);
@@ -72,7 +65,7 @@ function parseFingerprint(line: string): string | null {
 async function readOpenPgpFingerprint(
   program: string,
   key: string,
-  { run, env, folder }: SigningSystem,
+  { run, env, folder }: CloneOptions,
 ): Promise<string | null> {
   const listing = await run({
     program,

@@ -117,8 +117,7 @@ class BoundedClient {
   }
 
   request = async (request: ClientRequest) => {
-    const parts: Uint8Array[] = [];
-    for await (const part of request.body ?? []) parts.push(part);
+    const parts = await Array.fromAsync(request.body ?? []);
     let url = request.url;
     for (let hops = 0; ; hops += 1) {
       const response = await this.#send(url, request, Buffer.concat(parts));

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { constants, inflateSync } from 'node:zlib';
+import { isAbsent } from '../../files/errno.ts';
 import { createDamagedObjectFault, createOversizedObjectFault, type UnverifiedObject } from './object-reader.ts';
 import { openRegular, readRegular } from './regular-file.ts';
 
@@ -9,9 +10,6 @@ const MAX_DIRECTORIES = 16;
 const MAX_ALTERNATES_BYTES = 1024 * 1024;
 /** This much of a compressed loose object contains its `TYPE SIZE` header. */
 const HEADER_PROBE_BYTES = 1_024;
-
-const isAbsent = (error: unknown): boolean =>
-  ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
 
 /** Yields the repository's own object directory and then its alternates, which are read only if needed. */
 export function* listObjectDirectories(gitDir: string): Generator<string> {

@@ -2,9 +2,9 @@
 // Pins live in the clone's git configuration, which no push can change.
 import { MAX_STATUS_BYTES } from '../../../core/published/document.ts';
 import type { FetchedStatus, StatusReader } from '../../../ports/status-ref.ts';
-import { ProcessError, type Run } from '../../process/run.ts';
+import { ProcessError } from '../../process/run.ts';
 import { describeRemote } from '../clone/remote.ts';
-import { openCloneGit } from '../clone/run-git.ts';
+import { type CloneOptions, openCloneGit } from '../clone/run-git.ts';
 import { DOCUMENT_FILE, identifySigner, SIGNATURE_FILE } from './signed-files.ts';
 
 const FETCH_MS = 30_000;
@@ -13,15 +13,9 @@ const KEY_VARIABLE = 'WINDLASS_STATUS_KEY';
 /** Fetching needs the operator's proxy, ssh and credential settings, but not Windlass's secrets or another repository. */
 const WITHHELD_VARIABLES = /^(WINDLASS_|GIT_(DIR|WORK_TREE|COMMON_DIR|INDEX_FILE|OBJECT_DIRECTORY|NAMESPACE)$)/;
 
-export interface StatusReaderOptions {
-  readonly folder: string;
-  readonly run: Run;
-  readonly env: Readonly<Record<string, string | undefined>>;
-}
-
 const configKey = (ref: string, name: string): string => `windlass.${ref}.${name}`;
 
-export function createStatusReader({ folder, run, env }: StatusReaderOptions): StatusReader {
+export function createStatusReader({ folder, run, env }: CloneOptions): StatusReader {
   const git = openCloneGit({ folder, run, env });
   const readConfig = async (key: string): Promise<readonly string[]> =>
     (await git.find(['config', '--get-all', key]))?.split('\n') ?? [];

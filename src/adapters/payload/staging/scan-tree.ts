@@ -3,6 +3,7 @@
 import type { BigIntStats } from 'node:fs';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { Fault } from '../../../core/fault.ts';
+import { nullIfAbsent } from '../../files/errno.ts';
 import { openTreeReader } from '../../files/tree-reader.ts';
 
 /** Each entry takes about 1 KiB of memory until the backup ends. */
@@ -55,7 +56,7 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
       sliceEndMs = performance.now() + SLICE_MS;
     }
     const path = toHostPath(root, name);
-    const stats = await tree.lstat(path).catch(nullIfVanished);
+    const stats = await tree.lstat(path).catch(nullIfAbsent);
     if (!stats) continue;
     device ??= stats.dev;
     if (stats.dev !== device) throw new Fault('PAYLOAD_NO_WAY', 'it contains another file system');
@@ -72,7 +73,7 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
     tarBytes += ENTRY_OVERHEAD_BYTES + (stats.isFile() ? Math.min(Number(stats.size), Number(stats.blocks) * 512) : 0);
     newestChangeMs = Math.max(newestChangeMs, Number(stats.ctimeMs));
     if (!isDirectory) continue;
-    const children = (await tree.list(path).catch(nullIfVanished)) ?? [];
+    const children = (await tree.list(path).catch(nullIfAbsent)) ?? [];
     for (const child of children.sort().reverse()) {
       const childName = `${name}/${child}`;
       if (!excluded.some((pattern) => pattern.test(childName))) pending.push(childName);
@@ -80,11 +81,6 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
   }
   if (device === undefined) throw new Fault('PAYLOAD_MISSING', `${root} does not exist`);
   return { entries, device, tarBytes, newestChangeMs };
-}
-
-function nullIfVanished(error: NodeJS.ErrnoException): null {
-  if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return null;
-  throw error;
 }
 
 /** Only saves work: tar applies every glob again, including those with brackets or escapes, which are skipped here. */

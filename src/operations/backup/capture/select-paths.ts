@@ -2,8 +2,7 @@
 
 import { once } from 'node:events';
 import { basename, dirname, join, relative } from 'node:path';
-import type { Verdict } from '../../../core/archive/coverage.ts';
-import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
+import { SYSTEM_PATHS, type Verdict } from '../../../core/archive/coverage.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { isWithin } from '../../../core/paths.ts';
 import {
@@ -14,7 +13,7 @@ import {
 } from '../../../core/spec/backup-selection.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import { listAllServiceFiles } from '../../mounted-files/roots.ts';
-import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
+import { leavesRepository, toTreeName } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getDecryptedDir } from '../../sops/plaintext.ts';
 import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
@@ -209,8 +208,6 @@ const tryStat = ({ deps }: CaptureInput, path: string) =>
     once(AbortSignal.timeout(STAT_TIMEOUT_MS), 'abort').then(() => null),
   ]);
 
-const toPayloadName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
-
 /**
  * The operator may link a host or overlay path to another disk, and git may link a project path to another one. Returns
  * null for any other link, because a container could have made it.
@@ -221,7 +218,7 @@ async function findPayloadName(input: CaptureInput, mounted: MountedPath, real: 
   for (const { kind, source, isWritable } of input.mounts)
     if (kind === 'bind' && isWritable && source !== hostPath && isWithin(hostPath, source))
       if (real !== join(await resolveRealPath(deps, source), relative(source, hostPath))) return null;
-  if (type !== 'project-path') return toPayloadName(path);
+  if (type !== 'project-path') return toTreeName(path);
   const inTree = relative(await resolveRealPath(deps, getTreeDir(deps.settings.stateDir, subject.stack.name)), real);
   if (inTree === path) return path;
   const isCommitted = subject.stack.files.some((file) => file.mode === '120000' && isWithin(path, file.path));

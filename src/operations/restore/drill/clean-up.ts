@@ -1,6 +1,6 @@
 // Removes what drills and rehearsals have created, also after a crash.
 
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { isAnonymousName } from '../../../core/storage/location.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
@@ -54,12 +54,8 @@ function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
 /** Cleans up after the interrupted drills on the context's node, unless one is running there. Returns their stacks. */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   if (listActiveDrills(ctx.deps.state, ctx.node.name).length === 0) return [];
-  try {
-    return await withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal));
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'LOCK_HELD') return [];
-    throw error;
-  }
+  const cleaning = withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal));
+  return (await cleaning.catch(ignoreCodes('LOCK_HELD'))) ?? [];
 }
 
 /** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */

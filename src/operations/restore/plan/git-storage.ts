@@ -8,10 +8,10 @@ import { formatLocation } from '../../../core/storage/location.ts';
 import { listModelUses, type Use } from '../../../core/storage/uses.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
+import { toTreeName } from '../../overlay/paths.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
-import { toTreeName } from './overlay-data.ts';
 
 /** The context's source must serve the plan's commit. `generation` is the stack's after the switch. */
 export async function listDataDroppedByGit(

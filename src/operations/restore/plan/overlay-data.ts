@@ -12,7 +12,7 @@ import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { findLocalData, listWrittenFiles } from '../../overlay/local-data.ts';
-import { isAtOrBelow, leavesRepository, toOutsidePath, trackedBelow } from '../../overlay/paths.ts';
+import { isAtOrBelow, leavesRepository, toTreeName, trackedBelow } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths } from './archived-paths.ts';
@@ -28,8 +28,6 @@ export interface OverlayOrigin {
 
 const toRepositoryPath = (treePath: string): string =>
   treePath.replace(/^\.outside\/((?:__(?:\/|$))+)/, (_, parents: string) => parents.replaceAll('__', '..'));
-
-export const toTreeName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
 
 /** `model` is that of the restored stack. The mounts inside such a folder are included. */
 export function listOverlayOrigins(
