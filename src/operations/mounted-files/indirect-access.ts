@@ -37,12 +37,15 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   const { name, runtime } = planned.stack;
   // Swarm neither builds nor mounts the project folder.
   if (runtime === 'swarm') return null;
+  const target = findBootTarget(deps, name, deps.source.variant?.(planned.snapshot.revision.commit));
   let problem: string | null = null;
   // The original of a copy has passed the rules of its own name.
   if (planned.desired.sandbox) problem = await findSandboxEscape(deps, planned, planned.desired.sandbox);
-  else if (isConfined(policy, findBootTarget(deps, name, deps.source.variant?.(planned.snapshot.revision.commit)))) {
+  else if (isConfined(policy, target)) {
     const project = await planned.readProject();
-    problem = findReservedImage(deps, policy, planned.desired, project) ?? (await findLink(deps, planned, project));
+    problem =
+      findReservedImage(deps, policy, { ...planned.desired, stack: target }, project) ??
+      (await findLink(deps, planned, project));
   }
   return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
 }

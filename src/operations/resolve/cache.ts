@@ -13,6 +13,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
 import { requireOverlay } from '../overlay/setting.ts';
 import { getProjectDir } from '../stack-paths.ts';
+import { findBootTarget } from './boot-target.ts';
 import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
 import { stageInputs } from './inputs/stage-inputs.ts';
@@ -65,6 +66,7 @@ export class ResolveCache {
   digestInput(request: ResolveRequest, composeVersion: string): string {
     const { stack, snapshot, variant } = request;
     const { settings, hostFiles, state } = this.#deps;
+    const target = findBootTarget(this.#deps, stack.name, variant);
     const input = [
       RESOLVE_VERSION,
       HASH_RECIPE,
@@ -77,8 +79,8 @@ export class ResolveCache {
       hostFiles.overlay,
       hostFiles.allowedDirectories,
       ...(settings.secretSchemes ?? []),
-      ...(isConfined(settings.hostAccess, stack.name)
-        ? [settings.hostAccess.controllerPaths, ...listGrants(settings.hostAccess, stack.name)]
+      ...(isConfined(settings.hostAccess, target)
+        ? [settings.hostAccess.controllerPaths, ...listGrants(settings.hostAccess, target)]
         : []),
       state.stack.digestAliases.get(stack.name),
       // `sourceDigest` leaves out the corrections of a bundled app.

@@ -5,6 +5,7 @@ import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { replaceConstraints } from '../../core/render/constraints.ts';
+import { aliasContainerNames } from '../../core/render/container-aliases.ts';
 import { insertLabels } from '../../core/render/insert-labels.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
@@ -96,7 +97,9 @@ async function runCompose(
   checkUnsetVariables(resolution, parseProject(replaceScratch(output, scratch, treeDir)), declaration.unsetMounts);
 
   const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
-  const reduced = variant.only ? keepServices(pinned ?? output, variant.only) : pinned;
+  const aliased =
+    (variant.only || variant.enclosed) && stack.runtime !== 'swarm' ? aliasContainerNames(pinned ?? output) : pinned;
+  const reduced = variant.only ? keepServices(aliased ?? output, variant.only) : aliased;
   const relocated = variant.private ? withPrivateData(reduced ?? output, variant.private, scratch.tree) : reduced;
   if (variant.private?.paths?.length) {
     const paths = variant.private.paths.map((path) => {

@@ -39,7 +39,7 @@ export function refuseHostAccess(resolution: Resolution, context: ProjectContext
   if (!policy) return;
   const volumes = (resolution.variant.private?.anonymous ?? []).map(({ name }) => name);
   const boundary = { project: context.project, folders: [context.treeDir], volumes };
-  const { name } = resolution.stack;
+  const name = findBootTarget(resolution.deps, resolution.stack.name, resolution.variant);
   const grants = listGrants(policy, name);
   const block = (access: HostAccess, place: Place | undefined): void => {
     if (policy.isUnknown?.(access.description) || isGranted(grants, access.needs)) return;

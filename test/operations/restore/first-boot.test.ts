@@ -9,7 +9,7 @@ import { DOUBLE, planned, worlds } from './restore-fixture.ts';
 
 const FILES = {
   'shop/compose.yaml': `services:
-  db: { image: "windlass-test/busybox:1", cap_add: [SYS_ADMIN], volumes: ["./dump:/dump"] }
+  db: { image: "windlass-test/busybox:1", container_name: shop-sql, volumes: ["./dump:/dump", "/etc/localtime:/etc/localtime:ro"] }
   web: { image: "windlass-test/busybox:1", depends_on: [db], volumes: ["media:/media"] }
 volumes: { media: {} }
 `,
@@ -18,13 +18,14 @@ volumes: { media: {} }
 };
 
 it.each([
-  ['a stack that may reach the host', {}],
-  ['the copy of a drill', { target: 'shop-drill', enclosed: [] }],
-])('starts only the server of %s, and gives its job the staged folder', async (_, request) => {
+  ['a stack that may reach the host', {}, { allow: ['shop'] }],
+  ['a stack with a grant', {}, { allow: [], grants: { shop: { paths: ['/etc/localtime:ro'] } } }],
+  ['the copy of a drill', { target: 'shop-drill', enclosed: [] }, { allow: ['shop'] }],
+])('starts only the server of %s, and gives its job the staged folder', async (_, request, access) => {
   const world = new RestoreWorld();
   worlds.push(world);
   const { settings, store } = world.ctx.deps;
-  Object.assign(settings, { hostAccess: { allow: ['shop'], controllerPaths: [], helperImages: [] } });
+  Object.assign(settings, { hostAccess: { ...access, controllerPaths: [], helperImages: [] } });
   world.sim.source.push(FILES);
   await world.sim.apply();
   const change = { ...DOUBLE, version: 7, bootServices: ['db'] };
@@ -39,6 +40,7 @@ it.each([
   await world.sim.run(restore(world.ctx, plan, { signal: new AbortController().signal, backup: world.backup, note }));
   const { desired } = boot!;
   expect(desired.services.map(({ name }) => name)).toEqual(['db']);
+  expect(desired.services[0]?.networks[0]?.aliases).toContain('shop-sql');
   expect(locateBindSource(desired, './dump')).toBe(
     `${getTreeDir(settings.stateDir, plan.target)}/${plan.folders[0]?.to}`,
   );
