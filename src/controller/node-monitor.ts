@@ -1,4 +1,5 @@
 // Watches one node's engine: queues the stacks that its events affect, and reports outages.
+
 import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { matchesContainerId } from '../core/diff/namespaces.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
@@ -11,6 +12,7 @@ import { FLEET, formatStackId } from '../core/state/stack-id.ts';
 import type { Reason } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
+import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import { findInInventory } from '../state/inventory.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
@@ -265,7 +267,10 @@ export class NodeMonitor {
     );
     this.#failures++;
     reportStackOutages(this.#scope, stacks, swarmFault);
-    this.swarm.report(swarmFault);
+    const fleet = revision.snapshot?.fleet;
+    const isDormant =
+      stacks.length > 0 && stacks.every((name) => fleet && findDormantHold(this.#scope.deps, fleet, name));
+    this.swarm.report(swarmFault, { isQuiet: isDormant });
     this.#listener.onOutage();
   }
 

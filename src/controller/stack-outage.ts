@@ -1,6 +1,9 @@
 // Reports the outage of a node in the status of its stacks.
+
 import type { Fault } from '../core/fault.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
+import { getHoldOutcome } from '../operations/reconcile/decide.ts';
+import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
 import { isInInventory } from '../state/inventory.ts';
 import type { ControllerScope } from './scope.ts';
 
@@ -13,6 +16,8 @@ export function reportStackOutages(scope: ControllerScope, stacks: readonly stri
     // A removed stack keeps the last commit that declared it, which tells its neighbours from its successor.
     const commit = (!revision.isManaged(name) && ready?.revision) || revision.commit;
     const isReported = ready?.reason === FAULT_REASONS[fault.code] && ready.revision === commit;
-    if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault }, commit);
+    const dormant = revision.snapshot && findDormantHold(deps, revision.snapshot.fleet, name);
+    if (dormant) reporter.updateStatus(name, null, getHoldOutcome(dormant), commit);
+    else if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault }, commit);
   }
 }

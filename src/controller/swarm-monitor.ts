@@ -37,10 +37,10 @@ export class SwarmMonitor {
   }
 
   /** Call this with the result of an observation. The node's monitor announces the outages of the engine itself. */
-  report(fault: Fault | null): void {
+  report(fault: Fault | null, { isQuiet = false } = {}): void {
     const { deps, reporter, node } = this.#scope;
     this.#outage = fault;
-    if (fault && isSwarmUnavailable(fault.code) && this.#announced !== fault.code) {
+    if (fault && !isQuiet && isSwarmUnavailable(fault.code) && this.#announced !== fault.code) {
       this.#announced = fault.code;
       reporter.emit(FLEET, 'error', FAULT_REASONS[fault.code], deps.redact(fault.message));
     } else if (!fault && this.#announced !== null) {

@@ -38,6 +38,20 @@ it.each([web('env_file: .env'), 'services: ['])('fails nothing for the dormant s
   expect(readReady('spare')?.reason).toBe('Suspended');
 });
 
+it('needs no Swarm for a dormant Swarm stack', async () => {
+  sim.world.swarm.condition = 'not-manager';
+  sim.source.push({
+    'a/compose.yaml': web(),
+    'spare/compose.yaml': web(),
+    'spare/stack.yaml': SUSPENDED.replace('name:', 'runtime: swarm, name:'),
+  });
+  expect(getPlanExitCode(await plan())).toBe(0);
+  expect(getPlanExitCode(await plan('spare'))).toBe(1);
+  expect((await runController()).filter(({ level }) => level === 'error')).toEqual([]);
+  expect(readReady('spare')?.reason).toBe('Suspended');
+  expect(readReady('a')?.status).toBe('True');
+});
+
 it('still fails for a suspended stack that was deployed', async () => {
   sim.source.push({ 'spare/compose.yaml': web() });
   await sim.apply();

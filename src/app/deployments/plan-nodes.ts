@@ -8,6 +8,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
+import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { findNodeHandovers } from '../../operations/reconcile/node-handover.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
@@ -86,7 +87,8 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   const findFault = (name: string) => findObservationFault(observed, stacks.get(name), findInInventory(ctx.deps, name));
   const involved = outage ? [...names, ...filterByNode(outgoing.pruned, node).map(({ stack }) => stack)] : [];
   const observable = new Set(involved.filter((name) => !findFault(name)));
-  const unreachable = new Map(outage && involved.some(findFault) ? [[node, outage]] : []);
+  const isMissed = involved.some((name) => findFault(name) && !findDormantHold(ctx.deps, snapshot.fleet, name));
+  const unreachable = new Map(outage && isMissed ? [[node, outage]] : []);
   const removable = filterByNode(outgoing.pruned, node).filter((applied) => !findObservationFault(observed, applied));
   const leaving = await findNodeHandovers(ctx, snapshot, removable);
   const others = removable.filter((applied) => !leaving.some(({ predecessor }) => predecessor === applied));
