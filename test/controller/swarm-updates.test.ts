@@ -223,11 +223,22 @@ describe('a replica that never crashed', () => {
     expect(listWanted()).toHaveLength(1);
   });
 
+  it('waits for the node that has its data', async () => {
+    await start({ web: { ...WEB, volumes: ['/srv/photos:/data'], deploy: { restart_policy: { condition: 'none' } } } });
+    const node = shop.swarm.nodes.find(({ ID }) => ID === shop.swarm.liveTasks('shop_web')[0]?.NodeID);
+    shop.swarm.setNodeState(node.Description.Hostname, 'down');
+    await shop.wait(20_000);
+    expect(shop.listCalls()).toEqual([]);
+    expect(shop.readState('shop')).not.toBe(READY);
+    shop.swarm.setNodeState(node.Description.Hostname, 'ready');
+    await shop.until({ shop: READY });
+  });
+
   it.each([
-    ['on-failure', ['update shop_web']],
-    ['none', []],
-  ])('and exits with 0 under the condition %s is healed unless it may be a job', async (condition, calls) => {
-    await start({ web: { ...WEB, deploy: { restart_policy: { condition } } } });
+    [{ 'x-windlass': { oneShot: false } }, ['update shop_web']],
+    [{}, []],
+  ])('and exits with 0 is healed unless it may be a job: %j', async (role, calls) => {
+    await start({ web: { ...WEB, ...role, deploy: { restart_policy: { condition: 'on-failure' } } } });
     shop.swarm.crashTask(shop.swarm.liveTasks('shop_web')[0]!, 0);
     await shop.wait(20_000);
     expect(shop.listCalls()).toEqual(calls);

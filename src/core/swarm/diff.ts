@@ -4,7 +4,6 @@
 import type { Cause, Change, FieldChange, StackDiff } from '../diff/change.ts';
 import type { AddChange, DiffInput } from '../diff/context.ts';
 import { classifyDiff, listInputWarnings } from '../diff/diff.ts';
-import { findAppliedRole } from '../diff/one-shots.ts';
 import { digestParts } from '../render/content-digests.ts';
 import { fitToApi } from './api-fields.ts';
 import { compareSpecs } from './compare-specs.ts';
@@ -149,7 +148,7 @@ function findCause(
 
 /** Finds the tasks that Swarm itself will never replace, although the service has the right spec. */
 function diffTasks(
-  { swarm, index, desired, applied, add }: Context,
+  { swarm, index, desired, add }: Context,
   service: SwarmService,
   subject: Pick<Change, 'service' | 'id' | 'name'>,
 ): void {
@@ -161,17 +160,10 @@ function diffTasks(
     return;
   }
   const isJob = getMode(service.Spec).endsWith('-job');
-  const declared = desired.services.find(({ name }) => name === subject.service);
-  const oneShot = isJob || declared?.oneShot;
-  // A server exits with 0 when its host shuts down. As on Compose, one that must never restart may be a slow job.
-  const wasServer =
-    service.Spec.TaskTemplate.RestartPolicy?.Condition === 'on-failure' &&
-    declared !== undefined &&
-    findAppliedRole({ applied, desired }, declared) === 'running';
-  const mustRun = oneShot === false || (!oneShot && wasServer);
+  const oneShot = isJob || desired.services.find(({ name }) => name === subject.service)?.oneShot;
   // A one-shot may still be at work on a node that is down.
   const ended = replicas.filter(({ state, task }) =>
-    state === 'completed' ? mustRun : state === 'abandoned' && (!oneShot || hasEnded(task)),
+    state === 'completed' ? oneShot === false : state === 'abandoned' && (!oneShot || hasEnded(task)),
   );
   const isComplete = replicas.length - ended.length >= (getReplicas(service.Spec) ?? replicas.length);
   if (ended[0] && !isComplete)

@@ -1,8 +1,10 @@
 // Works out the state of each replica of a Swarm service from its tasks and their history.
+import { isHostResource } from '../storage/location.ts';
 import { listConstraints, listEligibleNodes } from './constraints.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask, TaskSpec } from './objects.ts';
 import { flattenTaskSpec, getMode } from './spec-fields.ts';
 import { hasEnded, isLive, isOnDownNode, isOnReadyNode, listTasks } from './stack-objects.ts';
+import { classifyVolume } from './volume-placement.ts';
 
 /** A task that ends sooner than this after its creation counts towards a crash loop. */
 const SHORT_LIFE_MS = 120_000;
@@ -115,9 +117,17 @@ function isDropped(swarm: ObservedSwarm, { Spec }: SwarmService, task: SwarmTask
   const mode = getMode(Spec);
   const isLimited = RestartPolicy?.Condition === 'none' || Boolean(RestartPolicy?.['MaxAttempts']);
   if (!isLimited || mode.endsWith('-job') || task.DesiredState !== 'shutdown') return false;
-  if (mode === 'replicated') return hasEnded(task) || isOnDownNode(swarm, task);
+  // On another node, the replica would start without its data.
+  const hasLocalData = task.Spec.ContainerSpec.Mounts?.some(
+    (mount) =>
+      !mount.ReadOnly &&
+      (mount.Type === 'bind'
+        ? !isHostResource(mount.Source ?? '')
+        : mount.Type === 'volume' && classifyVolume(mount) === 'local'),
+  );
+  if (mode === 'replicated' && !hasLocalData) return hasEnded(task) || isOnDownNode(swarm, task);
   const node = listEligibleNodes(swarm.nodes, listConstraints(Spec)).find(({ ID }) => ID === task.NodeID);
-  return hasEnded(task) && node?.Spec.Availability === 'active';
+  return hasEnded(task) && node?.Spec.Availability === 'active' && isOnReadyNode(swarm, task);
 }
 
 /** Describes why a task does not run, with the node that reported it. */
