@@ -23,7 +23,7 @@ const SERVICE = {
     { type: 'bind', source: '/srv/nextcloud/data', target: '/var/www/nextcloud' },
     { type: 'bind', source: `/srv/${'deep/'.repeat(90)}photos`, target: '/photos', read_only: true },
     { type: 'bind', source: '/run/nextcloud.sock', target: '/run/app.sock' },
-    { type: 'volume', source: 'database', target: '/var/lib/database', volume: { subpath: 'nextcloud' } },
+    { type: 'volume', source: 'database', target: '/var/lib/database$$', volume: { subpath: 'nextcloud' } },
     { type: 'volume', target: '/cache' },
     { type: 'tmpfs', target: '/scratch' },
   ],
@@ -53,6 +53,7 @@ it('reads the same definition, whichever part of a value is secret', () => {
   };
   const plain = resolve([]);
   expect(read(plain).mounts[1]).toMatchObject({ path: SERVICE.volumes[1].source });
+  expect(read(plain).mounts[3]).toMatchObject({ name: 'app_database', target: '/var/lib/database$' });
   const part = fc
     .tuple(
       fc.constantFrom(...Object.values(plain.services[0].fields).filter(({ length }) => length >= 4)),
@@ -86,6 +87,7 @@ async function decide({ change, mount, hasData, isDown, isOldRecord }, secret: s
   await converge();
   const applied = sim.deps.store.applied('shop@attic');
   expect(applied.desired.services[0].exact !== undefined).toBe(secret !== 'unrelated-value');
+  expect(JSON.parse((await run('get shop@attic -o json')).out).applied.desired.services[0]).not.toHaveProperty('exact');
   if (isOldRecord) {
     const services = applied.desired.services.map(({ exact: _exact, ...service }) => service);
     sim.deps.store.putApplied({ ...applied, desired: { ...applied.desired, services } });

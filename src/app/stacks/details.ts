@@ -90,7 +90,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
   return {
     ...identifyStack(name),
     conditions: summary.conditions,
-    applied: store.applied(name),
+    applied: withoutExactValues(store.applied(name)),
     attempt: store.attempt(name),
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),
@@ -103,4 +103,10 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...(rehearsed && { lastRehearsal: rehearsed.result }),
     ...live,
   };
+}
+
+/** A command that resolves nothing does not know the secret values, so it could not redact them. */
+function withoutExactValues(applied: Applied | null): Applied | null {
+  const services = applied?.desired.services.map(({ exact: _exact, ...service }) => service) ?? [];
+  return applied && { ...applied, desired: { ...applied.desired, services } };
 }

@@ -133,7 +133,10 @@ export interface DesiredService {
    * start with `~`. Decisions read it only through service-fields.ts.
    */
   readonly fields: Readonly<Record<string, string>>;
-  /** The mount paths and other settings that `fields` masks or cuts. Absent if there are none. Never print it. */
+  /**
+   * The mount paths and other settings that `fields` masks or cuts. Absent if there are none, and in all output.
+   * @hidden
+   */
   readonly exact?: Readonly<Record<string, string>>;
 }
 

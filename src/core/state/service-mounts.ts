@@ -1,4 +1,5 @@
 // Reads a service's mounts from its stored definition, which is available without Compose.
+import { escapeDollars } from '../compose/project.ts';
 import { isWithin } from '../paths.ts';
 import type { DesiredService } from './desired.ts';
 import { hasField, readSetting } from './service-fields.ts';
@@ -26,7 +27,7 @@ export function listServiceMounts(service: DesiredService): readonly ContainerMo
     const [kind, source, target] = [read('type'), read('source'), read('target')];
     const place = { target: target ? trimPath(target) : '(secret)', isWritable: read('read_only') !== 'true' };
     if (kind === 'volume') {
-      const name = service.volumeAt?.[target ?? ''] ?? '';
+      const name = service.volumeAt?.[escapeDollars(target ?? '')] ?? '';
       mounts.push({ kind, name, subpath: read('volume.subpath') ?? undefined, ...place });
     } else if (kind === null || source === null || target === null) {
       // Content from git has its exact paths in every record. An ambiguous match errs towards writable, which loses no data.
