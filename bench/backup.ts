@@ -2,14 +2,14 @@
 // writes nothing, so both read the same bytes. A second benchmark measures the downtime of a service that does write.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, constants, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { backup } from '../src/operations/backup/backup.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack } from '../src/operations/resolve/evaluated-stack.ts';
 import { BenchFleet, docker } from './fleet.ts';
-import { getEnvironment, getProgram, runWindlass } from './program.ts';
+import { measureWindlass, runWindlass } from './program.ts';
 import { compareTimes, median, type Row, round } from './rig.ts';
 import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, MIB, readSizeMib, timeShell } from './volume-data.ts';
 
@@ -30,25 +30,6 @@ async function deployService(fleet: BenchFleet, name: string): Promise<Operation
   return ctx;
 }
 
-/** Times one `windlass backup`. A preloaded script reports the peak memory of its process. */
-function runBackup(fleet: BenchFleet, name: string): { archive: string; elapsedMs: number; peakMib: number } {
-  const [script, status] = [join(fleet.dir, 'report-memory.cjs'), join(fleet.dir, 'status')];
-  writeFileSync(
-    script,
-    `const fs = require('node:fs');
-     process.on('exit', () => fs.writeFileSync(${JSON.stringify(status)}, fs.readFileSync('/proc/self/status')));`,
-  );
-  const env = { ...getEnvironment(fleet), NODE_OPTIONS: `--require ${JSON.stringify(script)}` };
-  const program = getProgram();
-  // No measurement must pay for the writes or deletions of the one before.
-  execFileSync('sync');
-  const startedAt = performance.now();
-  const output = execFileSync(program, ['backup', name], { env, cwd: fleet.dir, encoding: 'utf8', stdio: 'pipe' });
-  const elapsedMs = performance.now() - startedAt;
-  const peakKib = Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(status, 'utf8'))?.[1]);
-  return { archive: output.trim(), elapsedMs, peakMib: Math.round(peakKib / 1024) };
-}
-
 export async function benchBackup(): Promise<readonly Row[]> {
   const mib = readSizeMib();
   const fleet = new BenchFleet(1);
@@ -67,10 +48,10 @@ export async function benchBackup(): Promise<readonly Row[]> {
         `${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -o ${packed} && sync ${packed}`,
       );
       rmSync(packed);
-      const first = runBackup(fleet, name);
-      const unchanged = runBackup(fleet, name);
+      const first = measureWindlass(fleet, 'backup', name);
+      const unchanged = measureWindlass(fleet, 'backup', name);
       // Each payload is about as large as the volume.
-      for (const { archive } of [first, unchanged]) runWindlass(fleet, 'backups', 'remove', archive, '--yes');
+      for (const { output: archive } of [first, unchanged]) runWindlass(fleet, 'backups', 'remove', archive, '--yes');
       return { peerMs, first, unchanged };
     });
     const getMedianMs = (which: 'first' | 'unchanged'): number => median(runs.map((run) => run[which].elapsedMs));

@@ -8,6 +8,7 @@ import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchCommands } from './commands.ts';
 import { benchCommit } from './commit.ts';
 import { benchDashboard } from './dashboard.ts';
+import { benchDatabases } from './databases.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchFlood } from './flood.ts';
 import { type AnyRow, formatRow } from './format.ts';
@@ -51,6 +52,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   'restic-replica': () => benchResticReplica(),
   restore: () => benchRestore(),
   rehearse: () => benchRehearse(),
+  databases: () => benchDatabases(),
   'tracked-files': () => benchTrackedFiles(),
   'backup-downtime': () => benchBackupDowntime(),
 };

@@ -1,5 +1,6 @@
 // The built program, as users run it. WINDLASS names an existing build to measure instead.
 import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BenchFleet } from './fleet.ts';
 
@@ -39,4 +40,26 @@ export function timeWindlass(fleet: BenchFleet, ...args: readonly string[]): num
   const startedAt = performance.now();
   runWindlass(fleet, ...args);
   return performance.now() - startedAt;
+}
+
+/** Times one command. A preloaded script reports the peak memory of its process. */
+export function measureWindlass(
+  fleet: BenchFleet,
+  ...args: readonly string[]
+): { output: string; elapsedMs: number; peakMib: number } {
+  const [script, status] = [join(fleet.dir, 'report-memory.cjs'), join(fleet.dir, 'status')];
+  writeFileSync(
+    script,
+    `const fs = require('node:fs');
+     process.on('exit', () => fs.writeFileSync(${JSON.stringify(status)}, fs.readFileSync('/proc/self/status')));`,
+  );
+  const env = { ...getEnvironment(fleet), NODE_OPTIONS: `--require ${JSON.stringify(script)}` };
+  const program = getProgram();
+  // No measurement must pay for the writes or deletions of the one before.
+  execFileSync('sync');
+  const startedAt = performance.now();
+  const output = execFileSync(program, args, { env, cwd: fleet.dir, encoding: 'utf8', stdio: 'pipe' });
+  const elapsedMs = performance.now() - startedAt;
+  const peakKib = Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(status, 'utf8'))?.[1]);
+  return { output: output.trim(), elapsedMs, peakMib: Math.round(peakKib / 1024) };
 }

@@ -1,37 +1,15 @@
 // Times `windlass run --once` as it carries out a signed restore request, against `zstd -d | tar -x` and a sync.
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BenchFleet, docker } from './fleet.ts';
-import { getProgram, runWindlass, timeWindlass } from './program.ts';
+import { runWindlass, timeWindlass } from './program.ts';
 import { compareTimes, median, type Row } from './rig.ts';
+import { runInClone, setUpTrust } from './trust.ts';
 import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, readSizeMib, timeShell } from './volume-data.ts';
 
 const RUNS = 3;
 const BUDGET = 1.5;
-
-/** Runs a command as the signer does, in the repository. */
-const runInClone = (fleet: BenchFleet, ...args: readonly string[]): string =>
-  execFileSync(getProgram(), args, { cwd: fleet.repo, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
-
-/** Configures a controller that trusts one admin, whose own approval is enough. */
-function setUpTrust(fleet: BenchFleet): void {
-  const key = join(fleet.dir, 'key');
-  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'bench', '-f', key]);
-  appendFileSync(
-    join(fleet.repo, '.git/config'),
-    `[user]\nname = bench\nemail = bench@localhost\nsigningkey = ${key}.pub\n[gpg]\nformat = ssh\n`,
-  );
-  const trust = runInClone(fleet, 'trust', 'init', '--admin', `bench=${key}.pub`, '--threshold', '1');
-  writeFileSync(
-    join(fleet.dir, 'windlass.yaml'),
-    `apiVersion: windlass/v1
-kind: Controller
-sources: [{ url: ${JSON.stringify(fleet.repo)}, ref: main }]
-reconcile: { settle: 0s }
-${trust}`,
-  );
-}
 
 export async function benchRestore(): Promise<readonly Row[]> {
   const mib = readSizeMib();
