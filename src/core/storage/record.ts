@@ -53,6 +53,9 @@ export function describeFinding(
   return `${data} ${fate}; ${replacement.service} gets ${state ? `the ${state} ` : ''}${formatLocation(replacement.location)}`;
 }
 
+export const describeMove = ({ service, target, location }: Where, from: string): string =>
+  `the new image of ${service} keeps its data in a new, empty volume at ${target}, and not in ${formatLocation(location)} (${from})`;
+
 type Where = Pick<Use, 'service' | 'target' | 'location'>;
 
 /** Storage without a known name is told by its mount. */

@@ -19,6 +19,8 @@ export interface Use {
   readonly container?: string;
   /** Docker deletes the data together with the container, as it does with the anonymous volumes of a Swarm task. */
   readonly isEphemeral?: true;
+  /** The real target, if `target` is only where a new image expects the data. */
+  readonly movedFrom?: string;
 }
 
 type Host = Pick<Location, 'node' | 'swarmNode'>;

@@ -10,8 +10,10 @@ import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { isAnonymous } from '../../core/storage/location.ts';
+import { withEmptyVolume } from '../../core/storage/moved-data.ts';
 import {
   describeFinding,
+  describeMove,
   isVolume,
   type LeftBehind,
   type RecordedUse,
@@ -33,10 +35,9 @@ import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type DataFinding, inspectFindings } from './check-storage.ts';
+import { findMovedUses, readImageVolumes } from './image-volumes.ts';
 import { createLocator, observeWorkers } from './swarm-nodes.ts';
 import { findCheckoutFiles, isTakenOver, needsMount } from './takeover.ts';
-
-const IMAGE_TIMEOUT_MS = 30_000;
 
 export interface DeployReview {
   /** All known uses before the deploy. */
@@ -90,11 +91,18 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   const project = await resolved.project();
   const predicted = await predictUses(deps, evaluated, project, inherited);
   const baseline = resolved.baseline && (await predictUses(deps, evaluated, resolved.baseline, inherited));
-  const after = [
+  const mounted = [
     ...staying,
     ...(baseline ? rebaseUses(uses, baseline, predicted, listDefinedUses(desired)) : predicted),
   ];
-  const before = [...uses, ...listCoveredUses(observed, after)];
+  const moved = await findMovedUses(
+    deps,
+    evaluated,
+    uses.filter((use) => !staying.includes(use)),
+    mounted,
+  );
+  const before = [...uses, ...listCoveredUses(observed, mounted), ...moved];
+  const after = [...mounted, ...moved.map(withEmptyVolume)];
   if (compareStorage(before, after).length === 0) return { uses, findings: [] };
   const hasFolderMoved = applied !== null && applied.desired.projectDir !== desired.projectDir;
   const isRelevant = (finding: Finding): boolean => {
@@ -171,20 +179,6 @@ async function predictUses(
   return listModelUses(project, { node, index, inherited, listImageVolumes: (service) => volumes.get(service) });
 }
 
-/** An image that is not pulled yet is unknown. The deploy looks again before it replaces a container. */
-async function readImageVolumes(
-  { engine }: Dependencies,
-  { images, resolved }: EvaluatedStack,
-  service: string,
-): Promise<readonly string[] | undefined> {
-  const image = images.pins[service]?.id || resolved.desired.services.find(({ name }) => name === service)?.image;
-  try {
-    return image ? await engine.listImageVolumes(image, AbortSignal.timeout(IMAGE_TIMEOUT_MS)) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 export function getReplacementState({ index, resolved }: EvaluatedStack, { replacement }: Finding): ReplacementState {
   const { swarm, volumes } = resolved.desired;
   const location = replacement?.location;
@@ -197,13 +191,13 @@ export function getReplacementState({ index, resolved }: EvaluatedStack, { repla
 export function toLeftBehind(
   { clock, redact }: Dependencies,
   { snapshot }: EvaluatedStack,
-  { kind, use: { service, target, location }, replacement, except }: Finding,
+  { kind, use: { service, target, location, movedFrom }, replacement, except }: Finding,
   state?: ReplacementState,
 ): LeftBehind {
   const facts = { kind, service, target, location, replacement, except };
   return {
     ...facts,
-    message: redact(describeFinding(facts, state)),
+    message: redact(movedFrom === undefined ? describeFinding(facts, state) : describeMove(facts, movedFrom)),
     isUnplanned: false,
     revision: snapshot.revision.commit,
     sinceMs: clock.nowMs(),

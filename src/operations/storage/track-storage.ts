@@ -6,7 +6,8 @@ import { Fault } from '../../core/fault.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import { hasField } from '../../core/state/service-fields.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
-import { getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import { contains, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import { withEmptyVolume } from '../../core/storage/moved-data.ts';
 import {
   formatAcknowledge,
   isSameData,
@@ -24,6 +25,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkStorage, type DataFinding } from './check-storage.ts';
+import { findMovedUses } from './image-volumes.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
 import { checkDeploy } from './refuse-deploy.ts';
 import { isRestoring, toLeftBehind } from './review-deploy.ts';
@@ -72,6 +74,29 @@ export async function beginStorageChange(
   const added = listNew(named, record);
   const kept = [...(record?.leftBehind ?? []), ...added.filter(({ kind }) => kind !== 'deleted')];
   storage.put(name, { ...record, atMs, uses: remaining, leftBehind: kept });
+  announce(deps, name, added);
+}
+
+/** For a runtime that pulls an image only as it starts the container, which is too late for `beginStorageChange`. */
+export async function reportMovedData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  note: (line: string) => void,
+): Promise<void> {
+  const { name, index, applied, resolved } = evaluated;
+  if (!applied || isRestoring(deps, evaluated)) return;
+  const uses = listObservedUses(resolved.desired, index).filter(({ isEphemeral }) => !isEphemeral);
+  const before = await findMovedUses(deps, evaluated, uses, uses);
+  const after = [...uses, ...before.map(withEmptyVolume)];
+  const findings = await checkStorage({ stack: name, before, after, locate: createLocator(deps, index) });
+  const record = deps.state.stack.storage.get(name) ?? NO_RECORD;
+  const added = listNew(
+    findings.map((finding) => toLeftBehind(deps, evaluated, finding)),
+    record,
+  );
+  if (added.length === 0) return;
+  deps.state.stack.storage.put(name, { ...record, leftBehind: [...record.leftBehind, ...added] });
+  for (const { message } of added) note(message);
   announce(deps, name, added);
 }
 
@@ -169,7 +194,13 @@ function isUnplanned(
 
 function isMountedAgain(entry: LeftBehind, uses: readonly Use[], others: readonly Use[]): boolean {
   const [finding] = compareStorage([{ ...entry, isWritable: true }], uses, [], others);
-  if (entry.kind === 'replaced') return !finding;
+  if (entry.kind === 'replaced') {
+    const own = uses.filter(({ service }) => service === entry.service);
+    const wasImageVolume = entry.replacement !== null && isAnonymous(entry.replacement.location);
+    if (!wasImageVolume || own.some(({ target }) => target === entry.target)) return !finding;
+    // The image's volume is gone, as after a revert. A Swarm manager cannot tell, as it sees none on other nodes.
+    return entry.location.swarmNode === undefined && own.some(({ location }) => contains(location, entry.location));
+  }
   // A mount of a parent folder, or a reader, does not put the data back into use.
   return !finding || uses.some(({ location, isWritable }) => isWritable && isSameLocation(location, entry.location));
 }

@@ -1,5 +1,5 @@
 // Swarm deletes a task's anonymous volumes, and leaves its local volumes on the node.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SwarmFixture, WEB } from '../runtime/swarm-fixture.ts';
 
@@ -56,4 +56,20 @@ it.each([
   await run('stack acknowledge shop');
   await run('apply --yes');
   expect(getReady()?.status).toBe('True');
+});
+
+it('names the data that an image moves, although the node pulls that image only for the task', async () => {
+  vi.spyOn(shop.sim.deps.engine, 'listImageVolumes').mockImplementation(async (image) => {
+    if (image === WEB.image) return ['/data'];
+    if (shop.swarm.liveTasks('shop_db')[0]?.Spec.ContainerSpec.Image === WEB.image) throw new Error('no such image');
+    return ['/store'];
+  });
+  const db = { volumes: ['data:/data'], deploy: { placement: { constraints: ['node.role == manager'] } } };
+  for (const image of [WEB.image, 'windlass-test/web:2']) {
+    shop.declare({ db: { ...db, image } }, '', { volumes: { data: {} } });
+    expect((await run('apply --yes')).code).toBe(0);
+  }
+  await run('apply --yes');
+  const [{ leftBehind }] = JSON.parse((await run('get -o json')).out);
+  expect(leftBehind).toMatchObject([{ target: '/store', location: { name: 'shop_data' } }]);
 });
