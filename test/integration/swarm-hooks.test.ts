@@ -44,6 +44,24 @@ afterAll(async () => {
   await swarm?.stop();
 });
 
+it("corrects the owner of a volume's root, and reports the files that keep theirs", async () => {
+  const name = 'wlt-swarm-owner';
+  async function deploy(uid: number): Promise<void> {
+    fleet.push({
+      [`stacks/${name}.yaml`]: `${STACK}app: store\n`,
+      'apps/store/app.yaml': '{ apiVersion: windlass/v1, kind: App, version: "1" }',
+      'apps/store/compose.yaml': `services:
+  db: { image: "windlass-test/busybox:1", user: "26", command: [sh, -c, "touch /data/rows; sleep 1d"], volumes: ["data:/data:rw:0755:${uid}:0"] }
+volumes: { data: {} }`,
+    });
+    await windlass('apply', '--yes');
+  }
+  await deploy(26);
+  await deploy(70);
+  expect(await swarm.execInService(`${name}_db`, 'stat', '-c', '%u', '/data', '/data/rows')).toBe('70\n26');
+  expect((await fleet.windlass('events', `${name}@node1`)).out).toContain('FilesKeepOwner');
+});
+
 describe('keycloak on Swarm', () => {
   const declare = (realm: string) => ({
     [`stacks/${SSO}.yaml`]: `${STACK}app: keycloak

@@ -54,7 +54,7 @@ import {
 import { withRegistryAuth } from './registry-auth.ts';
 import { RegistryDigests } from './registry-digests.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
-import { chownVolumeRoot } from './volume-owner.ts';
+import { chownVolumeRoot, hasFilesOf } from './volume-owner.ts';
 
 export interface DockerEngineLimits {
   /** The deadline for an ordinary API call. */
@@ -382,6 +382,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     async removeVolume(name, signal) {
       await client.send({ method: 'DELETE', path: `/volumes/${encodeURIComponent(name)}`, accept: [404], signal });
     },
+    hasFilesOf: (volume, uid, image, signal) => hasFilesOf(client, volume, uid, image, signal),
     chownVolume: (volume, owner, image, signal) => chownVolumeRoot(client, volume, owner, image, signal),
     logs,
     exec: (id, input: ExecInput): Promise<RunResult> => execInContainer(client, clock, id, input),

@@ -117,6 +117,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('a volume hides new files'), level: 'warning', topic: 'image' },
         coveredBy: [],
       });
+    if (reason === 'FilesKeepOwner')
+      notices.push({
+        content: { ...describe('files keep their old owner'), level: 'warning', topic: 'data' },
+        coveredBy: [],
+      });
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

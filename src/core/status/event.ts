@@ -54,6 +54,7 @@ export type EventReason =
   | 'SafetyArchive'
   | 'ScaledByHand'
   | 'ImageFilesHidden'
+  | 'FilesKeepOwner'
   | 'SecretNotRead'
   | 'SecretRemoved'
   | 'SecretRevealed'

@@ -43,6 +43,8 @@ export interface StackRuntime {
   observeImages(stack: EvaluatedStack): ImagePins;
   /** The time that batches and their delays may add to the timeouts of `apply` and of the wait that follows it. */
   estimateRollout(stack: EvaluatedStack, timeoutMs: number): { readonly applyMs: number; readonly settleMs: number };
+  /** Whether `apply` has to change the owner of a volume that is in use, which the diff does not show. */
+  hasOwnerCorrections(stack: EvaluatedStack): boolean;
   /** Makes the changes in the stack's diff. It does not wait for the stack to settle. */
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
   /** Judges a service in whichever version it runs. It does not call the engine. */

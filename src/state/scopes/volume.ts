@@ -7,6 +7,11 @@ import type { StateStore } from '../../ports/store.ts';
 import type { OrphanedVolume, RetainedData } from '../records/volume.ts';
 import { Repository } from '../repository.ts';
 
+interface RecordedOwner extends Pick<VolumeOwner, 'mode' | 'uid' | 'gid'> {
+  /** Set if a commit has changed the owner. Until that is done, the volume may have this owner or the new one. */
+  readonly correction?: 'begun' | 'done';
+}
+
 /** A volume name or path is unique only per node. Neither can start with `@`, so the keys of `local` need no prefix. */
 export function toVolumeKey(stack: string, name: string): string {
   const node = getNodeName(stack);
@@ -15,8 +20,8 @@ export function toVolumeKey(stack: string, name: string): string {
 
 export function defineVolumeScope(store: StateStore) {
   return {
-    /** The ownership that was set on the volume. It is set only once. */
-    owners: new Repository<Pick<VolumeOwner, 'mode' | 'uid' | 'gid'>>(store, 'owned/'),
+    /** The ownership that was set on the volume. */
+    owners: new Repository<RecordedOwner>(store, 'owned/'),
     orphaned: new Repository<OrphanedVolume>(store, 'orphaned/'),
     /** Also holds replaced folders, by absolute path. */
     retained: new Repository<RetainedData>(store, 'kept/'),

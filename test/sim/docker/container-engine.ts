@@ -463,6 +463,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       call({ method: 'removeNetwork', mutating: true, target: id, signal }, () => engine.removeNetwork(id)),
     removeVolume: (name, signal) =>
       call({ method: 'removeVolume', mutating: true, target: name, signal }, () => engine.removeVolume(name)),
+    // Simulated files have no owners.
+    hasFilesOf: async () => false,
     chownVolume: (volume, owner, image, signal) =>
       call({ method: 'chownVolume', mutating: true, target: volume, signal }, () => {
         const found = engine.volumes.get(volume);

@@ -56,6 +56,8 @@ export async function beginChanges(
 
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
   const { store, state } = run.deps;
+  const hasOwnerCorrections = (evaluated: EvaluatedStack): boolean =>
+    run.ctx.runtimeFor(evaluated.stack).hasOwnerCorrections(evaluated);
   return {
     name: 'converge',
     title: 'converge',
@@ -66,7 +68,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
       const evaluated = await getEvaluation(run, ctx, payload.stack);
       const { changes } = evaluated.diff;
       return {
-        satisfied: changes.length === 0,
+        satisfied: changes.length === 0 && !hasOwnerCorrections(evaluated),
         ...(changes.length > 0 ? { note: changes.map(formatChange).join('\n') } : {}),
       };
     },
@@ -80,7 +82,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack);
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           confirmStorage(run.deps, evaluated);
-          if (changes.length === 0) break;
+          if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
           if (round === 1) await beginChanges(run, ctx, evaluated, changes);
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           await run.ctx

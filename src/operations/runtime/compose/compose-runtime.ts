@@ -26,6 +26,7 @@ import { ConvergeRun } from './converge-run.ts';
 import { drainContainers, retireContainers } from './retire.ts';
 import { estimateRolloutMs } from './rollout.ts';
 import { assessService, startService } from './start-service.ts';
+import { applyOwners, listOwnerCorrections } from './volume-owners.ts';
 
 /** How long a settling deploy waits for the controller to heal a removed container. */
 const MAX_MISSING_MS = 15_000;
@@ -60,8 +61,14 @@ export class ComposeRuntime implements StackRuntime {
     return { applyMs: estimateRolloutMs(stack, timeoutMs, this.#deps.settings.settleMs), settleMs: 0 };
   }
 
+  hasOwnerCorrections(stack: EvaluatedStack): boolean {
+    return listOwnerCorrections(this.#deps, stack).length > 0;
+  }
+
   async apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
-    await converge(new ConvergeRun(this.#deps, this.#observer, stack, ctx));
+    const run = new ConvergeRun(this.#deps, this.#observer, stack, ctx);
+    await applyOwners(run, listOwnerCorrections(this.#deps, stack));
+    await converge(run);
     const { changes } = stack.diff;
     if (!changes.some(({ repair }) => repair === 'update')) return;
     const { desired } = stack.resolved;

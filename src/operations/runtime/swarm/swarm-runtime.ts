@@ -17,6 +17,7 @@ import { findService } from '../../../core/swarm/stack-objects.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { reportMovedData } from '../../storage/track-storage.ts';
 import { collectLogTail } from '../log-tail.ts';
 import type { Availability, RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
@@ -25,6 +26,7 @@ import { removeLeftovers, removeStack } from './remove.ts';
 import { assessRollout, continuePausedUpdates } from './sent-updates.ts';
 import { assessAvailability, startService } from './start-service.ts';
 import { updateService } from './update-service.ts';
+import { correctOwners, listOwnerCorrections } from './volume-owners.ts';
 import { waitForTasks } from './wait-for-tasks.ts';
 
 export class SwarmRuntime implements StackRuntime {
@@ -73,7 +75,12 @@ export class SwarmRuntime implements StackRuntime {
     return { applyMs: 0, settleMs: Math.max(0, ...waitsMs) };
   }
 
-  apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+  hasOwnerCorrections(stack: EvaluatedStack): boolean {
+    return listOwnerCorrections(this.#deps, stack).length > 0;
+  }
+
+  async apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    await correctOwners(this.#deps, stack, ctx);
     return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
   }
 
@@ -108,8 +115,9 @@ export class SwarmRuntime implements StackRuntime {
     return taskId ? collectLogTail(this.#deps, (options) => this.#deps.swarm.taskLogs(taskId, options)) : [];
   }
 
-  finishDeploy({ resolved }: EvaluatedStack, ctx: RunContext): Promise<void> {
-    return removeLeftovers(this.#deps, resolved.desired, ctx);
+  async finishDeploy(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    await reportMovedData(this.#deps, stack, (line) => ctx.note(line));
+    await removeLeftovers(this.#deps, stack.resolved.desired, ctx);
   }
 
   async *scale(
