@@ -126,4 +126,16 @@ vars: { image: "${MARIADB_IMAGE.tag}", database: shop, user: keeper, password: "
     const tested = await fleet.windlass('stack', 'test', STACK);
     expect(tested.code, tested.err).toBe(0);
   });
+
+  it('takes rotated passwords for the user and for root', async () => {
+    const rotated = `${PASSWORD}; für später`;
+    await deps.vault!.put('keeper', `stack/${STACK}`, rotated);
+    await deps.vault!.put('rootPassword', `stack/${STACK}`, 'another root password');
+    const applied = await fleet.windlass('apply', '--yes');
+    expect(applied.code, applied.err).toBe(0);
+    expect(queryOverNetwork('keeper', rotated, 'SELECT COUNT(*) FROM orders')).toBe('2');
+    expect(() => queryOverNetwork('keeper', PASSWORD, 'SELECT 1')).toThrow(/Access denied/);
+    expect(inspect(CONTAINER).Config.Env).toContain('MARIADB_ROOT_PASSWORD=another root password');
+    expect(queryAsRoot(CONTENTS)).toBe(contents);
+  });
 });
