@@ -41,9 +41,7 @@ export function compareContainer(
   // A new entrypoint discards the image's command.
   if (wanted.entrypoint) defaults.delete('command');
   const imageName = before.get('image') ?? '';
-  // Windlass names an image by its ID once its tag has moved.
-  if (imageId === container.imageId || isBuilt || imageName.startsWith('sha256:'))
-    for (const fields of [before, after]) fields.delete('image');
+  if (imageId === container.imageId || isBuilt) for (const fields of [before, after]) fields.delete('image');
   else if (isSameReference(imageName, service.image))
     before.set('image', `${imageName} (${formatImage({ id: container.imageId, digest: null })})`);
   before.set('container_name', container.name);

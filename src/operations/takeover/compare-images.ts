@@ -1,9 +1,12 @@
 // The images of a takeover: a pulled one is kept, and a built one must come out of the commit as it runs.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import { wasDeployed } from '../../core/images/adopted-images.ts';
 import { findBuildDigest } from '../../core/images/pins.ts';
+import { formatImage } from '../../core/state/image-pin.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
@@ -47,32 +50,70 @@ export function addImageWarnings(evaluated: EvaluatedStack): EvaluatedStack {
   return added.size === 0 ? evaluated : { ...evaluated, diff: { ...diff, warnings: [...diff.warnings, ...added] } };
 }
 
+const CLEANUP_TIMEOUT_MS = 30_000;
+
+const getTemporaryTag = (id: string): string => `windlass-takeover:${formatImage({ id, digest: null })}`;
+
 /** Runs `build`, and throws DATA_NOT_ADOPTED unless each result has the layers and settings of the image that it replaces. */
 export async function buildAndCompare(
-  { engine }: Dependencies,
+  deps: Dependencies,
   evaluated: EvaluatedStack,
   build: () => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { name, index } = evaluated;
+  const { engine, state } = deps;
+  const { name } = evaluated;
   const builds = listForeignBuilds(evaluated);
-  // The containerd store deletes an image that loses its tag, so it is read first.
-  const contents = await Promise.all(builds.map(({ id }) => engine.digestImageContent(id, signal)));
-  await build();
-  const lost = new Set<string>();
-  for (const [position, { service, reference }] of builds.entries())
-    if (!contents[position] || contents[position] !== (await engine.digestImageContent(reference, signal)))
-      lost.add(service);
-  if (lost.size === 0) return;
-  // The project stays with its old tool, whose next `up` must not find the new build.
-  for (const { reference } of builds) {
-    const tagged = findObservedImage(index, reference)?.id;
-    if (tagged && (await engine.digestImageContent(tagged, signal))) await engine.tagImage(tagged, reference, signal);
+  const contents = new Map<string, string>();
+  try {
+    for (const { id } of builds) {
+      const content = await engine.digestImageContent(id, signal);
+      if (content === null) continue;
+      // The containerd store deletes an image when a build takes its last tag.
+      await engine.tagImage(id, getTemporaryTag(id), signal);
+      contents.set(id, content);
+    }
+    await build();
+    const lost = new Set<string>();
+    for (const { service, reference, id } of builds)
+      if (contents.get(id) !== (await engine.digestImageContent(reference, signal))) lost.add(service);
+    const cure = `commit the files and build arguments that it was built from; if git is right, run \`windlass apply ${name} --accept-loss\``;
+    if (lost.size > 0)
+      throw new Fault(
+        'DATA_NOT_ADOPTED',
+        `${name} would lose the image of ${[...lost].join(', ')}: the build of the commit differs from what runs`,
+        { data: { stack: name, cure } },
+      );
+  } catch (error) {
+    await handBack(
+      deps,
+      evaluated,
+      builds.filter(({ id }) => contents.has(id)),
+    );
+    throw error;
   }
-  const cure = `commit the files and build arguments that it was built from; if git is right, run \`windlass apply ${name} --accept-loss\``;
-  throw new Fault(
-    'DATA_NOT_ADOPTED',
-    `${name} would lose the image of ${[...lost].join(', ')}: the build of the commit differs from what runs`,
-    { data: { stack: name, cure } },
-  );
+  // The last tag of a running image cannot be removed yet. The image equals the new build, so it goes like an old one.
+  for (const id of contents.keys()) {
+    const reference = getTemporaryTag(id);
+    if (!(await engine.removeImage(reference, signal)))
+      state.stack.builtImages.put(name, [...(state.stack.builtImages.get(name) ?? []), { id, reference }]);
+  }
+}
+
+/** The project stays with its old tool: no prune may remove it, and that tool's next `up` must not find the new build. */
+async function handBack(
+  { engine, state }: Dependencies,
+  { name, index, resolved: { desired } }: EvaluatedStack,
+  builds: readonly ForeignBuild[],
+): Promise<void> {
+  if (listProjectContainers(index, desired.project).every(({ workingDir }) => workingDir !== desired.projectDir))
+    state.stack.installing.delete(name);
+  // The deploy's own signal may have ended the build.
+  const signal = AbortSignal.timeout(CLEANUP_TIMEOUT_MS);
+  for (const { id, reference } of builds) {
+    const tagged = findObservedImage(index, reference);
+    const isUsable = tagged && !tagged.labels[LABELS.build] && (await engine.digestImageContent(tagged.id, signal));
+    await engine.tagImage(isUsable ? tagged.id : id, reference, signal);
+    await engine.removeImage(getTemporaryTag(id), signal);
+  }
 }

@@ -169,6 +169,19 @@ describe('the images of a takeover', () => {
     push({ web: { image: 'app:1', build: '.' } });
   }
 
+  it('count as lost if the container names another one by its ID', async () => {
+    await start({ web: { image: sim.world.addImage('app:old', { version: 'old' }) } });
+    push({ web: {} });
+    expect(await listLosses()).toEqual(['image of web']);
+  });
+
+  it('leave a refused project out of any prune', async () => {
+    await startBuilt('RUN two');
+    expect(await apply()).toBe('DATA_NOT_ADOPTED');
+    sim.source.push({ shop: null, 'README.md': '' });
+    expect((await sim.run(createPlan(sim.ctx))).prunePlan.removable).toEqual([]);
+  });
+
   it('may be built again with the same result', async () => {
     await startBuilt('RUN one');
     expect(await apply()).toBeUndefined();
@@ -179,10 +192,14 @@ describe('the images of a takeover', () => {
     const running = readImage();
     expect(await apply()).toBe('DATA_NOT_ADOPTED');
     expect(sim.world.engine.imageId('app:1')).toBe(running);
-    vi.spyOn(sim.deps.engine, 'tagImage').mockRejectedValueOnce(new Fault('ENGINE_REFUSED', 'no'));
+    // The second call would give the tag back.
+    vi.spyOn(sim.deps.engine, 'tagImage')
+      .mockResolvedValueOnce()
+      .mockRejectedValueOnce(new Fault('ENGINE_REFUSED', 'no'));
     expect(await apply()).toBe('ENGINE_REFUSED');
     expect(await apply()).toBe('DATA_NOT_ADOPTED');
     expect(readImage()).toBe(running);
+    expect(sim.world.engine.imageId('app:1')).toBe(running);
     expect(await apply(true)).toBeUndefined();
     expect(readImage()).not.toBe(running);
   });
