@@ -86,7 +86,12 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
-  if (run && run.startedAtMs >= startedAtMs)
+  // A deploy that was held for an upgrade is made good by that upgrade.
+  const isUpgraded = (sinceMs: number): boolean =>
+    listLiveRuns(deps.store, { stack, outcome: 'succeeded', limit: 10 }).some(
+      (later) => later.operation === 'upgrade' && later.startedAtMs > sinceMs,
+    );
+  if (run && run.startedAtMs >= startedAtMs && !isUpgraded(run.startedAtMs))
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;
 }

@@ -44,9 +44,10 @@ function openStack(service = 'db') {
     query,
     apply,
     execute,
-    declare({ environment = {}, ...db }, settings = {}, files: Record<string, string> = {}) {
+    declare({ environment = {}, others = {}, ...db }, settings = {}, files: Record<string, string> = {}) {
       const healthcheck = { test: 'pg_isready -h localhost', interval: '1h', start_period: '9m', start_interval: '1s' };
       const services = {
+        ...others,
         db: {
           environment: { POSTGRES_USER: 'app', POSTGRES_PASSWORD: 'pa$$word', ...environment },
           healthcheck,
@@ -215,4 +216,30 @@ it('upgrades the bundled app, and goes back with the archive that the hold of a 
   const [, archive] = /--archive (\w+)/.exec((await stack.apply()).text) ?? [];
   expect(await stack.execute({ kind: 'Restore', archive })).toMatch(/^restored/);
   await stack.expectVersion(15);
+});
+
+it('restarts its dependents, and takes a restorable backup before the deploy has succeeded', async () => {
+  const stack = openStack();
+  const web = {
+    image: 'windlass-test/busybox:1',
+    command: 'sleep 1d',
+    stop_signal: 'SIGKILL',
+    depends_on: { db: { condition: 'service_started', restart: true } },
+  };
+  stack.declare({ image: OLD, volumes: [`data:${HOME}/data`], others: { web } });
+  await stack.install();
+  const { StartedAt } = inspect(`${stack.name}-web-1`).State;
+  const job = { 'fail.job.yaml': 'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: exit 1\n' };
+  stack.declare(
+    { image: NEW, volumes: [`data:${HOME}`], others: { web } },
+    { hooks: { pre_update: [{ job: 'fail' }] } },
+    job,
+  );
+  await expect(stack.execute(await stack.expectHold())).rejects.toMatchObject({ code: 'UPGRADE_FAILED' });
+  expect(inspect(`${stack.name}-web-1`).State.StartedAt).not.toBe(StartedAt);
+  const { code, out, err } = await stack.fleet.query('backup', stack.name);
+  expect(code, err).toBe(0);
+  stack.query('delete from orders');
+  expect(await stack.execute({ kind: 'Restore', archive: out.trim(), safety: 'none' })).toMatch(/^restored/);
+  await stack.expectVersion(18);
 });

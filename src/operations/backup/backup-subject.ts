@@ -1,7 +1,9 @@
 // Finds the revision that a backup of a stack archives.
+
 import type { Applied } from '../../core/state/applied.ts';
 import { listStackServices } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../context.ts';
+import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 
 /**
@@ -11,6 +13,9 @@ import { observeProjectContainers } from '../runtime/project-containers.ts';
 export async function findBackupSubject(parent: OperationContext, stack: string): Promise<Applied | null> {
   const { store, state } = parent.deps;
   const applied = store.applied(stack);
+  // Only the upgrade's revision can run on the data.
+  const upgraded = findUnrecordedUpgrade(parent.deps, stack);
+  if (applied && upgraded) return { ...applied, revision: upgraded.commit };
   const attempted = applied ? null : state.stack.installing.get(stack);
   if (!attempted) return applied;
   const ctx = parent.forStack(stack);

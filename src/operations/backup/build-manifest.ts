@@ -23,6 +23,7 @@ import { parseDocument } from '../../core/spec/yaml.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
+import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -59,7 +60,11 @@ export async function buildManifest(
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
-  const deployedImages = applied ? readAppliedImages(applied, index) : observeImages(desired, {}, index);
+  const { upgrade } = findUnrecordedUpgrade(deps, stack.name) ?? {};
+  const deployedImages =
+    applied && !upgrade
+      ? readAppliedImages(applied, index)
+      : observeImages(desired, upgrade ? { [upgrade.service]: upgrade.image } : {}, index);
   const volumes = capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {
     const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
     if (isUndeclared && payload === null) return [];

@@ -58,6 +58,12 @@ const listUpgrades = ({ state }: Dependencies, stack: string): readonly RestoreR
     .filter(({ plan, phase }) => plan.upgrade && plan.target === stack && (phase === 'switched' || phase === 'done'))
     .toSorted((a, b) => b.startedAtMs - a.startedAtMs);
 
+/** Returns an upgrade after which no deploy has succeeded. The applied state still names the old server then. */
+export function findUnrecordedUpgrade(deps: Dependencies, stack: string): RestoreRecord['plan'] | null {
+  const [last] = listUpgrades(deps, stack);
+  return last && last.startedAtMs > (deps.store.applied(stack)?.atMs ?? Number.POSITIVE_INFINITY) ? last.plan : null;
+}
+
 /** Lists the servers that get a new container. A revert may drop the declaration too, so an upgraded server counts without it. */
 export function listGuardedServers(
   deps: Dependencies,

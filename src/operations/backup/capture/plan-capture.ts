@@ -13,6 +13,7 @@ import type { Payloads } from '../../../ports/payloads.ts';
 import { findInInventory } from '../../../state/inventory.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
+import { findUnrecordedUpgrade } from '../../databases/version-change.ts';
 import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { leavesRepository } from '../../overlay/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
@@ -59,7 +60,10 @@ export async function planCapture(
     desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
   const mounts = listLiveMounts(model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
-  const skipsMissing = purpose === 'safety' || ctx.deps.store.applied(subject.stack.name) === null;
+  const skipsMissing =
+    purpose === 'safety' ||
+    ctx.deps.store.applied(subject.stack.name) === null ||
+    findUnrecordedUpgrade(ctx.deps, subject.stack.name) !== null;
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, signal };
   const inTasks = desired.swarm ? await listStackTaskData(ctx, desired.project, signal) : [];
   const select = async (from: CaptureInput) => {

@@ -55,7 +55,8 @@ export async function planUpgrade(
   const change = selectChange(await listVersionChanges(deps, evaluated, { signal, mayRun: true }), service);
   if (!change.server?.mount) throw createHoldFault(deps, evaluated, change);
   const mount = formatMount(change.server.mount, evaluated.resolved.desired, getTreeDir(deps.settings.stateDir, stack));
-  if (!request.mounts.includes(mount))
+  // The command of the hold shows a path without the secrets in it.
+  if (!request.mounts.includes(mount) && !request.mounts.includes(deps.redact(mount)))
     throw new Fault(
       'PLAN_STALE',
       `git puts the new files into ${mount}, which the request does not name; ${describeRemedy(deps, evaluated, change)}`,

@@ -4,8 +4,11 @@
 //   staged    The old server stops, and its dump is replayed.
 //   booted    The new files are verified, and the switch moves them into place.
 //   switched  Clients may have written to the new files, so there is no way back.
+
 import { join } from 'node:path';
 import { listMounts } from '../../../core/compose/project.ts';
+import type { Change } from '../../../core/diff/change.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
@@ -191,7 +194,9 @@ export async function startNewServer(
     AbortSignal.timeout(Math.min(evaluated.stack.timeoutMs ?? settings.timeoutMs, 2 ** 31 - 1)),
   ]);
   await beginStorageChange(ctx.deps, evaluated, note);
-  await ctx.runtimeFor(evaluated.stack).startService(evaluated, service, { signal: limited, note });
+  await ctx
+    .runtimeFor(evaluated.stack)
+    .startService(withDependentRestarts(evaluated, service), service, { signal: limited, note });
   const server = await findServer(ctx, evaluated.resolved.desired, { service, kind: 'postgres' }, limited);
   if (!server)
     throw new Fault('UPGRADE_FAILED', `database ${service} exited; see \`windlass logs ${plan.target} ${service}\``);
@@ -201,6 +206,38 @@ export async function startNewServer(
     journal.report('downtime', formatDuration(Math.ceil(downtimeMs / 1_000) * 1_000));
   await releaseUsers(journal, signal, (stack) => stack !== plan.target);
   return downtimeMs;
+}
+
+/** The switch has removed the old container, so the diff sees no replacement for which `depends_on.restart` is due. */
+function withDependentRestarts(evaluated: EvaluatedStack, database: string): EvaluatedStack {
+  const {
+    diff,
+    index,
+    resolved: { desired },
+  } = evaluated;
+  const creation = diff.changes.find(({ service, repair }) => service === database && repair === 'create');
+  if (!creation) return evaluated;
+  const dependents = desired.services
+    .filter(({ dependsOn }) => dependsOn.some(({ service, restart }) => restart && service === database))
+    .filter(
+      ({ name }) =>
+        !diff.changes.some(({ service, repair }) => service === name && /^(?:re)?(?:create|start)$/.test(repair)),
+    );
+  const restarts = listProjectContainers(index, desired.project)
+    .filter(({ service, state }) => state === 'running' && dependents.some(({ name }) => name === service))
+    .map(
+      ({ service, id, name }): Change => ({
+        ...creation,
+        repair: 'restart',
+        cause: 'dependency-anew',
+        service,
+        id,
+        name,
+        detail: database,
+        fields: [],
+      }),
+    );
+  return { ...evaluated, diff: { ...diff, changes: [...diff.changes, ...restarts] } };
 }
 
 /** Puts the old files back, and starts the containers that still exist. It can be repeated. */

@@ -4,6 +4,7 @@ import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { listOwedPhases } from '../../../core/hook/owed-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
+import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { deploy } from '../../deploy/deploy.ts';
 import { rewriteAppliedFiles } from '../../deploy/steps/materialize.ts';
@@ -68,6 +69,10 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
     commit,
     upgrade: { service, image },
   } = plan;
+  const verified = getRevisionVerification(ctx.deps, null, commit);
+  // The hold's failure would otherwise stay in the status until the new server has proved healthy.
+  const outcome = { kind: 'held', reason: `the upgrade ${journal.record.id} is not finished` } as const;
+  updateStackStatus(ctx.deps, target, { evaluated: null, newest: commit, verified, outcome, failures: 0 });
   if (journal.record.phase === 'begun' && journal.record.safetyArchive === null) await takeSafetyArchive();
   const planned = await withImage(ctx, await evaluateForUpgrade(ctx, target, commit), service, image);
   const { failures } = await deploy({
@@ -102,7 +107,6 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
   await nameDroppedData(journal, evaluated);
   if (fault) throw fault;
   await dropDeployedUsers(journal);
-  const verified = getRevisionVerification(ctx.deps, null, commit);
   updateStackStatus(ctx.deps, target, {
     evaluated,
     newest: commit,
@@ -114,7 +118,12 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
 }
 
 /** Decides which version the database ends in. */
-function recordFailure(journal: UpgradeJournal, { code, message }: Fault): void {
+function recordFailure(journal: UpgradeJournal, fault: Fault): void {
+  const { code } = fault;
+  // The result of a request is published, and that of a rehearsal may quote data.
+  const message = isGateCode(code)
+    ? `its rehearsal did not pass; see \`windlass history ${journal.plan.target}\``
+    : fault.message;
   const { phase } = journal.record;
   const { redact } = journal.ctx.deps;
   const { service, from, to } = journal.plan.upgrade;
