@@ -68,7 +68,8 @@ export async function runControllerOnce(
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
     const { level, reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
-    if (level === 'error' && !firstErrors.has(stack))
+    // A request may end this hold later in the pass. Otherwise the conditions still have it.
+    if (reason !== 'UpgradeRequired' && level === 'error' && !firstErrors.has(stack))
       firstErrors.set(stack, { stack, kind: 'failed', reason, message });
     log(entry);
   });

@@ -70,7 +70,7 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
     upgrade: { service, image },
   } = plan;
   const verified = getRevisionVerification(ctx.deps, null, commit);
-  // The hold's failure would otherwise stay in the status until the new server has proved healthy.
+  // The status would otherwise go on asking for the request that now runs.
   const outcome = { kind: 'held', reason: `the upgrade ${journal.record.id} is not finished` } as const;
   updateStackStatus(ctx.deps, target, { evaluated: null, newest: commit, verified, outcome, failures: 0 });
   if (journal.record.phase === 'begun' && journal.record.safetyArchive === null) await takeSafetyArchive();
