@@ -200,8 +200,16 @@ describe('a stack created by a request', () => {
     expect(condition(world, 'Ready', 'shop')).toBe('False Held');
   });
 
-  it('is not Ready if its archive is unreadable, and blocks no other stack', async () => {
+  it.each([
+    ['stays Ready', true, /^True/],
+    ['is not Ready unless git or the state has its files', false, /^False/],
+  ])('with an unreadable archive %s, and blocks no other stack', async (_name, hasFiles, ready) => {
     const world = await cloned();
+    const { syntheticCommits } = world.sim.deps.state.archive;
+    for (const [id, commit] of hasFiles ? [] : syntheticCommits.entries()) {
+      const files = commit.files.map((file) => (file.blob ? { ...file, oid: 'f'.repeat(40) } : file));
+      syntheticCommits.put(id, { ...commit, files });
+    }
     world.restart();
     const { archives } = world.sim.deps;
     const readBlob = async function* (): AsyncGenerator<Uint8Array> {
@@ -210,8 +218,8 @@ describe('a stack created by a request', () => {
     };
     const store = Object.assign(Object.create(world.archives), { readBlob });
     const log = await startController(world, { archives: { ...archives!, store } });
-    await until(world, () => /^False/.test(condition(world, 'Ready')));
     await world.sim.run(world.sim.clock.sleep(10_000));
+    await until(world, () => ready.test(condition(world, 'Ready')));
     expect(condition(world, 'Ready', 'shop')).toBe('True Succeeded');
     expect(log.length).toBeLessThan(20);
   });

@@ -103,7 +103,7 @@ describe('the hooks documentation', () => {
     expect(run?.hooks?.[0]?.actions.map((record) => `${record.name} ${record.result}`)).toEqual([
       'scale worker to 0 done',
       'job migrate done',
-      'scale worker to ref+hook://previous done',
     ]);
+    expect(sim.world.container('shop-worker-1').state).toBe('running');
   });
 });

@@ -19,6 +19,8 @@ const fields = {
   'pre_start.1.image': 'site:1',
   'volumes.0.type': 'image',
   'volumes.0.source': 'assets:1',
+  'volumes.0.target': '/assets',
+  'volumes.1.target': '/data',
   'volumes.1.type': 'volume',
   'volumes.1.source': 'data',
 };

@@ -207,6 +207,8 @@ describe('settings', () => {
       volumes: { include: ['*data', './uploads'], exclude: ['cachedata'] },
       schedule: '0 3 * * *',
       drill: { schedule: '0 5 * * 0' },
+      dump: ['dump-db'],
+      restore: ['replay-db'],
     });
     expect(mergeBackupSettings(null, null)).toEqual({});
   });
