@@ -104,6 +104,6 @@ function requireDigest(service: DesiredService, pin: ImagePin): string {
 
 /** Lists the images of `pre_start` hooks and `type: image` mounts, which Compose needs only after it stops a container. */
 const listAuxiliaryImages = (service: DesiredService): readonly string[] => [
-  ...listServiceMounts(service).flatMap((mount) => (mount.kind === 'image' ? mount.name : [])),
   ...listSettings(service, /^pre_start\./),
+  ...listServiceMounts(service).flatMap((mount) => (mount.kind === 'image' ? mount.name : [])),
 ];
