@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg';
+export const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg';
 
 /** Creates apt's folders in `work`, and returns the options for `apt-get`. Run `apt-get update` with them first. */
 export function prepareAptSuite(work: string, suite: string): readonly string[] {
@@ -22,7 +22,7 @@ export function prepareAptSuite(work: string, suite: string): readonly string[] 
 }
 
 /** Returns the Debian archive that this machine's apt sources name. */
-function findDebianArchive(): string {
+export function findDebianArchive(): string {
   const format = '$(REPO_URI) $(RELEASE) $(COMPONENT) $(CREATED_BY)';
   const targets = execFileSync('apt-get', ['indextargets', '--no-release-info', '--format', format], {
     encoding: 'utf8',

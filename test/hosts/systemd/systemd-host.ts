@@ -1,0 +1,178 @@
+// A Debian host that boots systemd in its own namespaces, with Docker, sshd and Windlass. It has no route out.
+import { execFile } from 'node:child_process';
+import * as fs from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { PROGRAM } from '../../program.ts';
+import { killHostProcesses, saveImages } from '../host.ts';
+import { readIfExists, readPidFile, run, startProcess, waitUntil, writePidFile } from '../processes.ts';
+import { findRootFileSystem } from './root-file-system.ts';
+
+const PROJECT = resolve(import.meta.dirname, '../../..');
+const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/usr/share/docker.io/contrib';
+const COMMAND_MS = 600_000;
+const IN_CGROUP = ['sh', '-c', 'mkdir -p "$0" && echo $$ >"$0/cgroup.procs" && exec "$@"'];
+
+export interface SystemdHostOptions {
+  /** Files to write before the first boot, such as /etc/docker/daemon.json. They cannot be in /var/lib, /home or /srv. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** The directory of an installed package, which runs on the host's Node.js. Default: the program of the other tests. */
+  readonly packageDirectory?: string;
+}
+
+export interface ShellOptions {
+  /** Default: root. */
+  readonly user?: string;
+  /** Default: the user's home. */
+  readonly cwd?: string;
+}
+
+export async function startSystemdHost(options: SystemdHostOptions = {}): Promise<SystemdHost> {
+  const host = new SystemdHost(options);
+  await host.boot().catch(async (error: unknown) => {
+    await host.remove();
+    throw error;
+  });
+  return host;
+}
+
+export class SystemdHost {
+  readonly #base = findRootFileSystem();
+  readonly #folder = fs.mkdtempSync('/var/tmp/wlt-systemd-');
+  readonly #cgroup = join(findUnifiedHierarchy(), basename(this.#folder));
+  readonly #mounts: readonly string[];
+
+  constructor({ files, packageDirectory }: SystemdHostOptions) {
+    const upper = join(this.#folder, 'upper');
+    const defaults = {
+      '/etc/machine-id': '',
+      '/etc/hostname': 'server\n',
+      '/etc/hosts': '127.0.0.1 localhost server\n',
+      '/etc/resolv.conf': 'nameserver 127.0.0.1\n',
+    };
+    for (const [path, text] of Object.entries({ ...defaults, ...files })) saveFile(upper + path, text);
+    this.#mounts = packageDirectory ? linkPackage(upper, packageDirectory) : copyProgram(upper);
+  }
+
+  /** Runs a bash script that stops at its first failure. `output` has both streams. */
+  attempt(
+    script: string,
+    { user = 'root', cwd }: ShellOptions = {},
+  ): Promise<{ readonly exitCode: number; readonly stdout: string; readonly output: string }> {
+    const home = user === 'root' ? '/root' : `/home/${user}`;
+    const [program = '', ...args] = [
+      ...[...IN_CGROUP, join(this.#cgroup, 'terminal')],
+      ...['nsenter', '--target', String(this.#initPid), '-m', '-u', '-i', '-n', '-p', '-C', '-r', '-w'],
+      ...['/usr/bin/setpriv', '--reuid', user, '--regid', user, '--init-groups'],
+      ...['/usr/bin/env', '-i', `--chdir=${cwd ?? home}`, `HOME=${home}`, `USER=${user}`, `PATH=${PATH}`],
+      ...['bash', '-ec', `export XDG_RUNTIME_DIR=/run/user/$UID\n${script}`],
+    ];
+    return new Promise((done) => {
+      execFile(program, args, { timeout: COMMAND_MS, maxBuffer: 64 * 1024 * 1024 }, (error, stdout, stderr) =>
+        done({ exitCode: error ? Number(error.code) || 1 : 0, stdout, output: stdout + stderr }),
+      ).stdin?.end();
+    });
+  }
+
+  /** Like `attempt`, but returns the trimmed standard output, and rejects after a failure. */
+  async run(script: string, options?: ShellOptions): Promise<string> {
+    const { exitCode, stdout, output } = await this.attempt(script, options);
+    if (exitCode !== 0) throw new Error(`exit code ${exitCode} from: ${script}\n${output}`);
+    return stdout.trim();
+  }
+
+  /** Returns the path by which the machine reaches a file of the running host. Absolute links lead out of it. */
+  locate(path: string): string {
+    return `/proc/${this.#initPid}/root${path}`;
+  }
+
+  writeFile(path: string, text: string, mode?: number): void {
+    saveFile(this.locate(path), text, mode);
+  }
+
+  /** For `nsenter --net`, to run a server of the machine on the host's loopback. It changes with each boot. */
+  get networkNamespace(): string {
+    return `/proc/${this.#initPid}/ns/net`;
+  }
+
+  /** Copies images from the machine's engine to the one that the user's Docker client selects. */
+  async loadImages(images: readonly string[], options?: ShellOptions): Promise<void> {
+    const archive = join(this.#folder, 'srv/images.tar');
+    await saveImages(archive, images);
+    fs.chmodSync(archive, 0o644);
+    await this.run('docker load --quiet --input /srv/images.tar', options);
+    fs.rmSync(archive);
+  }
+
+  async boot(): Promise<void> {
+    await this.#kill();
+    const namespaces = 'unshare --net --uts --ipc --pid --mount --cgroup --propagation private --kill-child'.split(' ');
+    const script = ['bash', join(import.meta.dirname, 'boot.sh'), this.#base, this.#folder, ...this.#mounts];
+    const child = startProcess(join(this.#folder, 'host'), [...IN_CGROUP, this.#cgroup, ...namespaces, ...script], {
+      detached: false,
+    });
+    const findInit = (): number => Number(readIfExists(`/proc/${child.pid}/task/${child.pid}/children`));
+    // Until process 1 is systemd, its root may still be that of the machine.
+    const hasBooted = (): boolean => readIfExists(`/proc/${findInit()}/comm`) === 'systemd\n';
+    await waitUntil('systemd to start', () => hasBooted() || child.exitCode !== null);
+    writePidFile(join(this.#folder, 'init.pid'), findInit());
+    const isUp = async (): Promise<boolean> =>
+      /^(?:running|degraded)/.test((await this.attempt('systemctl is-system-running --wait')).stdout);
+    await waitUntil('the units to start', isUp, 250);
+  }
+
+  async reboot(): Promise<void> {
+    // The shutdown may end the command that asked for it.
+    await this.attempt('systemctl poweroff');
+    await waitUntil('the host to power off', () => readPidFile(join(this.#folder, 'init.pid')) === null, 250);
+    await this.boot();
+  }
+
+  async remove(): Promise<void> {
+    await this.#kill();
+    fs.rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async #kill(): Promise<void> {
+    await killHostProcesses(this.#folder);
+    if (!fs.existsSync(this.#cgroup)) return;
+    const isEmpty = (): boolean => readIfExists(join(this.#cgroup, 'cgroup.events')).includes('populated 0');
+    await waitUntil("the host's processes to end", isEmpty);
+    await run('find', this.#cgroup, '-depth', '-type', 'd', '-delete');
+  }
+
+  get #initPid(): number {
+    const pid = readPidFile(join(this.#folder, 'init.pid'));
+    if (pid === null) throw new Error(`the host is not running:\n${readIfExists(join(this.#folder, 'host.log'))}`);
+    return pid;
+  }
+}
+
+function findUnifiedHierarchy(): string {
+  const path = /^\S+ (\S+) cgroup2 /m.exec(readIfExists('/proc/self/mounts'))?.[1];
+  if (path === undefined) throw new Error('systemd needs cgroup2, which this machine has not mounted');
+  return path;
+}
+
+function saveFile(path: string, text: string, mode = 0o644): void {
+  fs.mkdirSync(dirname(path), { recursive: true });
+  fs.writeFileSync(path, text, { mode });
+}
+
+/** Returns the source and target of the mount that completes the install. */
+function linkPackage(upper: string, directory: string): readonly string[] {
+  fs.mkdirSync(join(upper, 'usr/local/bin'), { recursive: true });
+  fs.symlinkSync('../lib/node_modules/windlass/dist/main.js', join(upper, 'usr/local/bin/windlass'));
+  return [directory, '/usr/local/lib/node_modules/windlass'];
+}
+
+/** Like `linkPackage`, for the bundle or the sources. */
+function copyProgram(upper: string): readonly string[] {
+  const target = '/opt/windlass';
+  fs.cpSync(dirname(PROGRAM), join(upper, target, 'program'), { recursive: true });
+  for (const name of ['package.json', 'apps', 'schemas', 'deploy'])
+    fs.cpSync(join(PROJECT, name), join(upper, target, name), { recursive: true });
+  const command = `${target}/node_modules/.bin/node ${target}/program/${basename(PROGRAM)}`;
+  const launcher = `#!/bin/sh\nNODE_COMPILE_CACHE=/var/tmp/compiled-$USER exec ${command} "$@"\n`;
+  saveFile(join(upper, 'usr/local/bin/windlass'), launcher, 0o755);
+  return [join(PROJECT, 'node_modules'), `${target}/node_modules`];
+}
