@@ -121,6 +121,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       ...(options.hostAccess && { hostAccess: options.hostAccess }),
       ...(options.rehearsals && { rehearsals: options.rehearsals }),
       ...(options.rehearsesPullRequests && { rehearsesPullRequests: true }),
+      ...(options.removesPulledImages && { removesPulledImages: true }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       commitUrlPrefix: findCommitUrlPrefix(options.source.url, options.forge),

@@ -75,6 +75,7 @@ export interface DependencyOptions {
   readonly hostAccess?: HostAccessPolicy;
   readonly rehearsals?: RehearsalLimits;
   readonly rehearsesPullRequests?: boolean;
+  readonly removesPulledImages?: boolean;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
   readonly heartbeat?: HeartbeatSettings;

@@ -51,6 +51,8 @@ export interface Settings {
   readonly rehearsals?: RehearsalLimits;
   /** Whether the controller rehearses the pull requests that only bump images. */
   readonly rehearsesPullRequests?: boolean;
+  /** Whether the images that Windlass pulled are removed once nothing needs them. */
+  readonly removesPulledImages?: boolean;
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */

@@ -71,6 +71,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseHostAccess(config, textFlag(flags, 'config') ?? 'windlass.yaml'),
     ...parseArchives(config),
     ...parseRehearsals(config),
+    ...(config?.images?.removePulled && { removesPulledImages: true }),
     ...parseVault(config),
     ...parseReceivers(config),
     ...parseHeartbeat(config),

@@ -509,6 +509,18 @@ const Rehearsals = Type.Object(
   { ...strict, description: 'a map with the settings of rehearsals' },
 );
 
+const Images = Type.Object(
+  {
+    removePulled: Type.Optional(
+      Type.Boolean({
+        description: 'whether to remove the images that Windlass pulled once nothing needs them',
+        default: false,
+      }),
+    ),
+  },
+  { ...strict, description: 'a map with the settings of the image clean-up' },
+);
+
 export const Controller = Type.Object(
   {
     ...documentHeader('Controller'),
@@ -525,6 +537,7 @@ export const Controller = Type.Object(
     vault: Type.Optional(Vault),
     secrets: Type.Optional(Secrets),
     archives: Type.Optional(Archives),
+    images: Type.Optional(Images),
     rehearsals: Type.Optional(Rehearsals),
     api: Type.Optional(Api),
     notify: Type.Optional(Type.Array(Receiver, { description: 'the receivers of notifications' })),
