@@ -23,7 +23,7 @@ function explainSkip({ reason, related }: SkippedFile): string {
     development: 'looks like a development variant',
     destroyed: `marked \`destroy\` in ${related}`,
     untracked: 'not tracked by git; commit it if you deploy with it',
-    submodule: 'a submodule, which Windlass does not read',
+    submodule: 'a submodule that is not checked out, or a file in one that no stack needs',
     unreadable: 'cannot be read as YAML of at most 1 MiB',
   };
   return explanations[reason];

@@ -10,6 +10,8 @@ export interface Checkout {
   readonly prefix: string;
   readonly tracked: ReadonlySet<string>;
   readonly submodules: readonly string[];
+  /** The tracked files of the submodules that are checked out. */
+  readonly submoduleFiles?: readonly string[];
   /** The tracked symbolic links. */
   readonly links: readonly string[];
   /** YAML files that git neither tracks nor ignores. */

@@ -1,10 +1,12 @@
 // Reads the Compose files of a checkout far enough to tell projects from fragments. Compose itself interprets them later.
 
 import { asMap } from '../json.ts';
+import { isWithin } from '../paths.ts';
 import { evaluateEnvFile } from '../render/interpolation.ts';
 import { splitEnvList } from '../spec/dotenv.ts';
 import { isRemote, type Reference, scanCompose } from '../spec/load/compose/scan.ts';
 import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-names.ts';
+import { COMPOSE_LIKE } from '../spec/load/skipped.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { parseDocuments } from '../spec/yaml.ts';
 import type { Checkout } from './checkout.ts';
@@ -48,7 +50,15 @@ export class ComposeFiles {
 
   constructor(checkout: Checkout, paths: Iterable<string>) {
     this.checkout = checkout;
-    this.paths = new Set([...paths].sort());
+    // The scripts and settings of another repository say nothing about this fleet.
+    const pinned = checkout.submoduleFiles?.filter(
+      (path) => basename(path) === '.env' || COMPOSE_LIKE.test(basename(path)),
+    );
+    this.paths = new Set([...paths, ...(pinned ?? [])].sort());
+  }
+
+  findSubmodule(path: string): string | undefined {
+    return this.checkout.submodules.find((root) => isWithin(path, root));
   }
 
   /** Empty for a file that cannot be read; `isComplete` is then false, and discovery lists the file. */

@@ -1,5 +1,5 @@
 // Sorts the Compose files of a repository into projects and files that are left out.
-import { basename, dirname, join } from '../spec/repository-path.ts';
+import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { AddOns } from './add-ons.ts';
 import { type ComposeFiles, DEFAULT_FILES, isOverrideFile } from './compose-files.ts';
 import type { DeployCommand } from './deploy-commands.ts';
@@ -21,6 +21,7 @@ export function findProjects(
   const skipped = new Map(excluded.map((entry) => [entry.file, entry]));
   for (const file of paths.filter(isRetired)) skipped.set(file, { file, reason: 'retired' });
   for (const file of paths.filter(isExample)) skipped.set(file, { file, reason: 'example' });
+  for (const file of listForeignFiles(compose, paths, declared)) skipped.set(file, { file, reason: 'submodule' });
 
   const candidates: Project[] = [];
   const used = new Set(declared.flatMap(({ files }) => files));
@@ -62,6 +63,20 @@ export function findProjects(
       .filter((file) => !kept.has(file))
       .map((file) => fragments.get(file) ?? skipped.get(file) ?? { file, reason: 'fragment' }),
   };
+}
+
+/** A submodule holds at most one project, at its top, and none if the fleet's own files use it. The engine can show others. */
+function listForeignFiles(compose: ComposeFiles, paths: readonly string[], declared: readonly Project[]): string[] {
+  const referenced = paths
+    .filter((file) => !compose.findSubmodule(file))
+    .flatMap((file) => compose.parse(file).references.flatMap(({ text }) => resolvePath(dirname(file), text) ?? []));
+  const used = new Set(
+    [...referenced, ...declared.flatMap(({ files }) => files)].map((path) => compose.findSubmodule(path)),
+  );
+  return paths.filter((file) => {
+    const root = compose.findSubmodule(file);
+    return root !== undefined && (used.has(root) || !compose.findDefaultFiles(root).includes(file));
+  });
 }
 
 /** Why a file that Compose only reads with `-f` is not a project; null if it is one. */

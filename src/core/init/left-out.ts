@@ -23,6 +23,9 @@ export function listLeftOut(
     (COMPOSE_LIKE.test(basename(path)) && !folders.has(dirname(path))) ||
     ((isCentralDocument(path) || /^stack\.ya?ml$/.test(basename(path))) && compose.isComposeFile(path));
   const isLinkToFolder = (path: string): boolean => checkout.exists(`${path}/`);
-  const files = [...compose.paths].filter((path) => !used.has(path) && looksLikeProject(path));
-  return [...files, ...checkout.submodules, ...checkout.links.filter(isLinkToFolder)].sort();
+  const files = [...compose.paths].filter(
+    (path) => !used.has(path) && !compose.findSubmodule(path) && looksLikeProject(path),
+  );
+  const unused = checkout.submodules.filter((root) => ![...used].some((path) => compose.findSubmodule(path) === root));
+  return [...files, ...unused, ...checkout.links.filter(isLinkToFolder)].sort();
 }

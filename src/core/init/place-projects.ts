@@ -24,7 +24,7 @@ export function placeProjects(
     if (project.document && !isCentralDocument(project.document)) owners.set(project.folder, project);
   for (const project of projects) {
     const { folder, document } = project;
-    if (document || owners.has(folder)) continue;
+    if (document || owners.has(folder) || compose.findSubmodule(folder)) continue;
     const canWrite = folder !== 'stacks' && !isTaken(join(folder, 'stack'));
     const hasSibling =
       !['default', 'doco-cd'].includes(project.origin) &&
@@ -33,7 +33,7 @@ export function placeProjects(
   }
   const markers = [...compose.paths].filter((path) => [...DEFAULT_FILES, '.env'].includes(basename(path)));
   const unwanted = [...new Set(markers.map(dirname))].filter(
-    (folder) => !owners.has(folder) && compose.findDefaultFiles(folder).length > 0,
+    (folder) => !owners.has(folder) && !compose.findSubmodule(folder) && compose.findDefaultFiles(folder).length > 0,
   );
   const discover = chooseDiscoverGlobs([...owners.keys()], unwanted);
   const documents = new Map<Project, string>();

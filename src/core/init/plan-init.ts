@@ -232,6 +232,8 @@ function listUnseenFiles(compose: ComposeFiles): readonly SkippedFile[] {
   return [
     ...untracked.map((file): SkippedFile => ({ file, reason: 'untracked' })),
     ...unreadable.map((file): SkippedFile => ({ file, reason: 'unreadable' })),
-    ...checkout.submodules.map((file): SkippedFile => ({ file, reason: 'submodule' })),
+    ...checkout.submodules
+      .filter((root) => !checkout.exists(`${root}/.git`))
+      .map((file): SkippedFile => ({ file, reason: 'submodule' })),
   ];
 }

@@ -65,7 +65,11 @@ export function listReviewNotes(compose: ComposeFiles, project: Project): readon
   const listEdited = (paths: readonly string[]): string[] =>
     [...new Set(paths)].filter((path) => compose.checkout.isEdited(path));
   const switchedOff = project.origin === 'stack' || project.suspended ? [] : Object.keys(project.replicas ?? {});
+  const submodules = new Set(loaded.flatMap(({ path }) => compose.findSubmodule(path) ?? []));
   return [
+    ...[...submodules].map(
+      (path) => `${path} is a submodule; the controller needs its prefix in \`sources[].submodules\``,
+    ),
     ...switchedOff.map((service) => `${service} has 0 \`replicas\`, so its container is removed and not started again`),
     ...listEdited(loaded.map(({ path }) => path)).map((path) => `${path} was edited here; commit it`),
     ...listEdited(envFiles).map(

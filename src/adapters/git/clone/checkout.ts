@@ -23,12 +23,15 @@ export async function openCheckout(folder: string): Promise<Checkout> {
   ]);
   const getPath = (entry: string): string => entry.slice(entry.indexOf('\t') + 1);
   const oids = new Map(staged.map((entry) => [getPath(entry), entry.split(' ')[1]]));
+  const submodules = staged.filter((entry) => entry.startsWith('160000 ')).map(getPath);
+  const all = submodules.length === 0 ? [] : await listFiles('--recurse-submodules');
   return {
     folderName: basename(resolve(folder)),
     originUrl,
     prefix: prefix ?? '',
     tracked: new Set(oids.keys()),
-    submodules: staged.filter((entry) => entry.startsWith('160000 ')).map(getPath),
+    submodules,
+    submoduleFiles: all.filter((path) => !oids.has(path)),
     links: staged.filter((entry) => entry.startsWith('120000 ')).map(getPath),
     untracked,
     // Asking git would run the repository's filters, under sudo as root.
