@@ -80,6 +80,13 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       passwordFile: 'a file with an HTTP password or token that may push',
       sshKeyFile: 'a private SSH key that may push',
     }),
+    ...under('sources[].submodules[]', {
+      username: 'the user that goes with `passwordFile`',
+      passwordFile: 'a file with the HTTP password or token for this prefix',
+      sshKeyFile: 'the private SSH key for this prefix',
+      knownHostsFile: "the known SSH host keys, if they are not the source's",
+      caFile: "the CA certificates, if they are not the source's",
+    }),
     ...under('sources[]', {
       status: 'publishes the [status document](status-document.md); `{}` pushes with the credential of the source',
       name: ['the name of the source', 'main'],

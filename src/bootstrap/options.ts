@@ -1,6 +1,7 @@
 // The settings from which the dependencies are created.
 
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
+import type { SubmoduleAccess } from '../adapters/git/submodules/origins.ts';
 import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
@@ -29,6 +30,8 @@ export interface DependencyOptions {
   readonly snapshot?: 'commit' | 'worktree';
   /** The credentials for a private repository. */
   readonly access?: SourceAccess;
+  /** Default: submodules are read only from a source that is a checkout. */
+  readonly submodules?: readonly SubmoduleAccess[];
   /** Default: pull requests get no comments. */
   readonly forge?: ForgeSettings;
   /** Turns on the status document. Without a credential of its own, it is pushed with `access`. */

@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
 import { fetchRevision } from '../adapters/git/fetch-revision.ts';
 import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
-import { openSource } from '../adapters/git/git-source.ts';
+import { DEFAULT_SOURCE_LIMITS, openSource } from '../adapters/git/git-source.ts';
 import { GitPullRequestMirror } from '../adapters/git/pull-request-mirror.ts';
+import { findOrigin } from '../adapters/git/submodules/origins.ts';
+import { SubmoduleStore } from '../adapters/git/submodules/submodule-store.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { FetchRevision, PullRequestMirror } from '../ports/pull-request-mirror.ts';
@@ -30,6 +32,16 @@ export function openConfiguredSource(
     ...readNetworkEnvironment(),
     ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
   };
+  // What identifies the servers is shared with the source. Its credential is not.
+  const { knownHostsFile = join(stateDir, 'git', 'known_hosts'), caFile } = options.access ?? {};
+  const prefixes = (options.submodules ?? []).map((entry) => ({ knownHostsFile, ...(caFile && { caFile }), ...entry }));
+  const submodules = new SubmoduleStore({
+    dir: join(mirrorDir, 'submodules'),
+    findOrigin: (pin) => findOrigin(options.source.url, prefixes, pin),
+    clock,
+    programs: { run, spawnStream },
+    limits: DEFAULT_SOURCE_LIMITS,
+  });
   const source = openSource({
     spec: options.source,
     mirrorDir,
@@ -41,6 +53,7 @@ export function openConfiguredSource(
     verifiesTagName: (options.trust?.deploy ?? 'none') !== 'none',
     credentials,
     network,
+    submodules,
   });
   const borrowing = {
     upstream: source,
@@ -50,6 +63,7 @@ export function openConfiguredSource(
     programs: { run, spawnStream },
     credentials,
     network,
+    submodules,
   };
   const pullRequestMirror = new GitPullRequestMirror({
     ...borrowing,
@@ -61,6 +75,7 @@ export function openConfiguredSource(
     fetchRevision: (name, signal) => fetchRevision(borrowing, join(stateDir, 'scratch'), name, signal),
     async close() {
       await pullRequestMirror.close();
+      await submodules.close();
       await source.close();
       if (options.snapshot) rmSync(mirrorDir, { recursive: true, force: true });
     },

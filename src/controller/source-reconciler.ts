@@ -14,6 +14,9 @@ import type { Nodes } from './nodes.ts';
 import { RequestRunner } from './request-runner.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
+/** The other stacks of a commit wait no longer than this for a submodule. */
+const SUBMODULE_WAIT_MS = 20_000;
+
 export interface SourceReconcilerParts {
   readonly fleetStatus: FleetStatus;
   readonly deploys: ActiveDeploys;
@@ -38,6 +41,7 @@ export class SourceReconciler {
   constructor(scope: ControllerScope, parts: SourceReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
+    scope.ctx.reader.submoduleWaitMs = SUBMODULE_WAIT_MS;
     const { deploys, nodes } = parts;
     this.requests = new RequestRunner(
       scope,

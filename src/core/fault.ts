@@ -161,6 +161,10 @@ export const FAULTS = {
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
   GIT_AUTH: { retry: 'manual', help: 'correct the credentials of the source' },
+  SUBMODULE_UNAVAILABLE: {
+    retry: 'retry',
+    help: 'check that the pinned commit is pushed, and the credential in `sources[].submodules`',
+  },
   GIT_REF_MISSING: { retry: 'manual', help: 'create the branch or correct `ref`' },
   GIT_OBJECT_MISSING: { retry: 'retry', help: 'the repository lacks an object; fetch again or repair the repository' },
   GIT_TOO_LARGE: { retry: 'manual', help: 'reduce the size to below the limit given above' },

@@ -38,6 +38,13 @@ export interface ListedTag {
   readonly ref?: string;
 }
 
+export interface SubmodulePin {
+  readonly path: string;
+  /** As written in `.gitmodules`. */
+  readonly url: string;
+  readonly commit: string;
+}
+
 export interface Source {
   readonly spec: SourceSpec;
   /** Brings the mirror up to date and returns the tip. Throws GIT_*; the mirror stays readable. */
@@ -48,6 +55,11 @@ export interface Source {
   /** Whether `ancestor` is an ancestor of `descendant` or the same commit. */
   descends(descendant: string, ancestor: string): Promise<boolean>;
   list(commit: string): Promise<Listing>;
+  /**
+   * Lists a pinned commit, whose files `blob` then reads, and fetches it if necessary. After `waitMs` it throws while the fetch
+   * goes on. A failure is tried again after the next `fetch`. Returns null if the source has no access to submodules.
+   */
+  submodule?(pin: SubmodulePin, waitMs?: number): Promise<Listing | null>;
   /** Throws GIT_TOO_LARGE above `maxBytes`. */
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
   /** A faster way to read many blobs, in order. It may end early, and `blob` then reads the rest or tells why it cannot. */

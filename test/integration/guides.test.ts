@@ -23,6 +23,7 @@ const PATHS: readonly (readonly string[])[] = [
   ['getting-started.md'],
   [TRIAL, 'guides/run-a-migration.md'],
   [TRIAL, 'guides/keep-secrets.md'],
+  [TRIAL, 'guides/deploy-from-an-apps-repository.md'],
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
 

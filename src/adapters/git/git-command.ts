@@ -207,6 +207,7 @@ export interface FetchExtras {
   /** A file that lists the IDs of objects that fsck skips. */
   readonly fsckSkipList?: string | null;
   readonly allowShallow?: boolean;
+  readonly depth?: number;
 }
 
 export function buildFetchArguments(
@@ -214,7 +215,7 @@ export function buildFetchArguments(
   address: SourceAddress,
   ref: string,
   localRef: string,
-  { refspecs = [], fsckSkipList = null, allowShallow = false }: FetchExtras = {},
+  { refspecs = [], fsckSkipList = null, allowShallow = false, depth }: FetchExtras = {},
 ): readonly string[] {
   return [
     ...buildNetworkArguments(mirrorDir, address),
@@ -236,6 +237,7 @@ export function buildFetchArguments(
     '--no-show-forced-updates',
     '--atomic',
     ...(allowShallow ? ['--update-shallow'] : []),
+    ...(depth === undefined ? [] : [`--depth=${depth}`]),
     '--end-of-options',
     addressArgument(address),
     `+${ref}:${localRef}`,

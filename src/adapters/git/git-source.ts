@@ -1,9 +1,10 @@
 // The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
+
 import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec, SubmodulePin } from '../../ports/source.ts';
 import { ProcessError, type Programs, run, spawnStream } from '../process/run.ts';
 import { listUncommitted, snapshotWorktree } from './clone/worktree.ts';
 import { exportMirror } from './export-mirror.ts';
@@ -22,6 +23,7 @@ import { streamBlobs } from './objects/stream-blobs.ts';
 import { TreeReader } from './objects/tree-reader.ts';
 import { findRepository, readRef, writeRef } from './ref-files.ts';
 import { parseAddress, type SourceAddress } from './source-address.ts';
+import type { SubmoduleStore } from './submodules/submodule-store.ts';
 import {
   chooseRef,
   findKnownRef,
@@ -59,6 +61,7 @@ export interface SourceOptions extends RefHints {
   /** Called for each fetch, so that rotating a credential needs no restart. */
   readonly credentials?: () => Promise<Credentials>;
   readonly programs?: Programs;
+  readonly submodules?: SubmoduleStore;
   /** Also fetches the tags under `refs/tags/windlass/`, which may contain signed statements. */
   readonly tags?: boolean;
   /** If the tracked ref is a signed tag, refuses one that was signed under another name. */
@@ -141,6 +144,7 @@ class GitSource implements Source {
   }
 
   async fetch(signal?: AbortSignal): Promise<string> {
+    this.#options.submodules?.permitRetries();
     try {
       return await this.#fetches.call(signal);
     } catch (error) {
@@ -172,7 +176,16 @@ class GitSource implements Source {
     return this.#listingLock.run(() => this.#list(commit));
   }
 
-  async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
+  async submodule(pin: SubmodulePin, waitMs?: number): Promise<Listing | null> {
+    return this.#options.submodules?.list(pin, waitMs) ?? null;
+  }
+
+  blob(oid: string, maxBytes: number): Promise<Uint8Array> {
+    const readOwn = (): Promise<Uint8Array> => this.#readBlob(oid, maxBytes);
+    return this.#options.submodules?.blob(oid, maxBytes, readOwn) ?? readOwn();
+  }
+
+  async #readBlob(oid: string, maxBytes: number): Promise<Uint8Array> {
     const { reader } = await this.#open();
     const { type, bytes } = await reader.read(requireOid(oid), Math.min(maxBytes, this.#limits.blobBytes));
     if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });

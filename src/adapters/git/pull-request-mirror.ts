@@ -1,5 +1,6 @@
 // A disposable repository for the heads of pull requests. It borrows the objects of the source's mirror and never writes
 // to it, so an unmerged branch can neither fill that mirror nor delay its fetches.
+
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
@@ -26,6 +27,7 @@ import { isOid, requireOid } from './objects/object-reader.ts';
 import { TreeReader } from './objects/tree-reader.ts';
 import { replaceFile } from './ref-files.ts';
 import { parseAddress } from './source-address.ts';
+import type { SubmoduleStore } from './submodules/submodule-store.ts';
 import { parseRemoteRefs } from './tracked-ref.ts';
 
 const MIB = 1024 * 1024;
@@ -47,6 +49,7 @@ export interface PullRequestMirrorOptions {
   readonly programs: Programs;
   readonly credentials?: () => Promise<Credentials>;
   readonly network?: Readonly<Record<string, string>>;
+  readonly submodules?: SubmoduleStore;
   readonly maxFetchBytes?: number;
   readonly maxTotalBytes?: number;
 }
@@ -59,6 +62,7 @@ interface Repository {
   readonly history: MirrorHistory;
   readonly trees: TreeReader;
   readonly listings: Map<string, Listing>;
+  readonly submodules: SubmoduleStore | undefined;
   readonly closing: AbortController;
 }
 
@@ -84,11 +88,15 @@ export class GitPullRequestMirror implements PullRequestMirror {
       commitsSince: async (tip, without, limit) => (await this.#open()).history.commitsSince(tip, without, limit),
       history: async (commit, folder) => (await this.#open()).history.listChanges(commit, folder),
       list: (commit) => this.#list(commit),
+      submodule: async (pin) => (await this.#open()).submodules?.list(pin) ?? null,
       blob: async (oid, maxBytes) => {
-        const { reader } = await this.#open();
-        const { type, bytes } = await reader.read(oid, Math.min(maxBytes, DEFAULT_SOURCE_LIMITS.blobBytes));
-        if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
-        return bytes;
+        const { reader, submodules } = await this.#open();
+        const readOwn = async (): Promise<Uint8Array> => {
+          const { type, bytes } = await reader.read(oid, Math.min(maxBytes, DEFAULT_SOURCE_LIMITS.blobBytes));
+          if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
+          return bytes;
+        };
+        return submodules?.blob(oid, maxBytes, readOwn) ?? readOwn();
       },
       object: async (oid) => {
         const { type, bytes } = await (await this.#open()).reader.read(oid, MAX_COMMIT_BYTES);
@@ -159,6 +167,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
     this.#repository = null;
     repository?.closing.abort(new Error('the mirror of pull requests is closed'));
     await repository?.fetcher.waitForGc();
+    await repository?.submodules?.close();
     await repository?.reader.close();
     await repository?.mirror.close();
   }
@@ -186,6 +195,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
     const { signal } = closing;
     const reader = new CatFileReader(mirrorDir, programs);
     const remote = new Remote({ address, mirrorDir, credentials, network, run });
+    const fetchBytes = this.#options.maxFetchBytes ?? MAX_FETCH_BYTES;
     return {
       mirror,
       remote,
@@ -193,13 +203,14 @@ export class GitPullRequestMirror implements PullRequestMirror {
       closing,
       trees: new TreeReader(reader),
       listings: new Map(),
+      submodules: this.#options.submodules?.borrow(join(mirrorDir, 'submodules'), fetchBytes, DEADLINE_MS),
       history: new MirrorHistory({ name, mirrorDir, reader, hasClient: true, run, deadlineMs: DEADLINE_MS, signal }),
       fetcher: new ClientFetcher(mirror, {
         name,
         remote,
         run,
         clock,
-        fetchBytes: this.#options.maxFetchBytes ?? MAX_FETCH_BYTES,
+        fetchBytes,
         fetchMs: DEADLINE_MS,
         tags: false,
         allowShallow: false,
@@ -213,9 +224,10 @@ export class GitPullRequestMirror implements PullRequestMirror {
   }
 
   async #measure(): Promise<number> {
-    const folder = join(this.#options.mirrorDir, 'objects/pack');
+    const folder = this.#options.mirrorDir;
     let bytes = 0;
-    for (const name of await readdir(folder)) bytes += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
+    for (const name of await readdir(folder, { recursive: true }))
+      if (name.includes('objects/pack/')) bytes += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
     return bytes;
   }
 

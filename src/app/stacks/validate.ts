@@ -166,7 +166,7 @@ async function validateDeclarations(ctx: OperationContext): Promise<{
   // The import is lazy, so that a fleet without requests or policies does not load the key parsers.
   if (snapshot.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {
     const { checkTrustDocuments } = await import('../../operations/trust/check-documents.ts');
-    diagnostics.push(...(await checkTrustDocuments(ctx.deps, snapshot.listing.entries)));
+    diagnostics.push(...(await checkTrustDocuments(ctx.deps, (snapshot.listing.own ?? snapshot.listing).entries)));
   }
   return { snapshot, diagnostics };
 }

@@ -1,9 +1,13 @@
 // Turns a configured source address and ref into the repository and branch to read.
+
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { locateRepository } from '../../core/submodules/prefixes.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
+
+type SourceAccess = NonNullable<DependencyOptions['access']>;
 
 /** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
 export function resolveSource(
@@ -59,11 +63,32 @@ export function resolveAddress(url: string): string {
 /** The credentials apply only to the repository in windlass.yaml, and must never be sent to another. */
 export function parseAccess(
   source: NonNullable<Controller['sources']>[number] | undefined,
-): Pick<DependencyOptions, 'access'> {
+): Pick<DependencyOptions, 'access' | 'submodules'> {
   if (!source) return {};
+  const submodules = source.submodules?.map(({ prefix, ...access }, index) => {
+    const problem = findPrefixProblem(prefix, access);
+    if (problem) throw new UsageError(`windlass.yaml: sources[0].submodules[${index}].${problem}`);
+    return { prefix, ...resolveAccess(access) };
+  });
+  return { access: resolveAccess(source), ...(submodules && { submodules }) };
+}
+
+function findPrefixProblem(prefix: string, access: SourceAccess): string | null {
+  const transport = locateRepository(prefix)?.transport;
+  if (transport === undefined)
+    return 'prefix must be the start of a repository URL, such as https://git.example.org/acme/';
+  if (/^https?:\/\/[^/]*@/i.test(prefix)) return 'prefix must not contain a login; set username and passwordFile';
+  const http = ['username', 'passwordFile'];
+  const used = { http, https: [...http, 'caFile'], ssh: ['sshKeyFile', 'knownHostsFile'] }[transport] ?? [];
+  const unused = Object.keys(access).find((key) => !used.includes(key));
+  if (unused) return `${unused} does not apply to a prefix that uses ${transport}; remove it`;
+  return access.username && !access.passwordFile ? 'username needs a passwordFile next to it' : null;
+}
+
+function resolveAccess(source: SourceAccess): SourceAccess {
   const { username } = source;
   const files = (['passwordFile', 'sshKeyFile', 'knownHostsFile', 'caFile'] as const).flatMap((key) =>
     source[key] === undefined ? [] : [[key, resolve(source[key])]],
   );
-  return { access: { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) } };
+  return { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) };
 }

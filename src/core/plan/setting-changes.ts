@@ -26,6 +26,7 @@ function readSettings(stack: LoadedStack): object {
     jobs: Object.fromEntries(jobs),
     backup: readBackupSettings(stack),
     databases: stack.databases,
+    submodules: Object.fromEntries(Object.entries(stack.submodules ?? {}).map(([path, id]) => [path, id.slice(0, 12)])),
     windows: stack.windows.map(
       ({ allow, durationMs, timezone }) => `${allow} for ${formatDuration(durationMs)} (${timezone})`,
     ),

@@ -33,7 +33,7 @@ export function listOwnedPaths(fleet: LoadedFleet, name: string, paths: readonly
   }
   const { layout, place } = stack;
   const folder = layout.kind === 'app' ? layout.app.directory : layout.directory;
-  const files = new Set([place.file, ...stack.files.map(({ path }) => path)]);
+  const files = new Set([place.file, ...Object.keys(stack.submodules ?? {}), ...stack.files.map(({ path }) => path)]);
   return paths.filter((path) => files.has(path) || isWithin(path, folder));
 }
 

@@ -23,6 +23,8 @@ export type Query =
   | { readonly kind: 'managed-projects' }
   /** An empty text if the state directory has a project folder for the stack. */
   | { readonly kind: 'project-folder'; readonly stack: string }
+  /** An empty text if the submodule is available. The caller then loads the commit again, with its files. */
+  | { readonly kind: 'submodule'; readonly path: string }
   /** The plaintext of a SOPS file. */
   | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
   /** The documents of a YAML file as Compose parses them, uninterpolated, as a JSON array. */
@@ -63,7 +65,7 @@ export type Layout =
   /** An instance of an app: the template is rendered to one Compose text. */
   | { readonly kind: 'app'; readonly app: LoadedApp };
 
-/** A submodule, a link that leaves the repository, or a name that is unsafe to write to disk. */
+/** An unavailable submodule, a link that leaves the repository, or a name that is unsafe to write to disk. */
 export interface UnusableEntry {
   /** The repository path of a file, link, submodule or folder. */
   readonly path: string;
@@ -79,6 +81,8 @@ export interface LoadedStack {
   readonly files: readonly TreeEntry[];
   /** Entries that were left out of `files`. The resolver refuses the stack only if the interpolated model uses one. */
   readonly unusable?: readonly UnusableEntry[];
+  /** The commits of the submodules from which some of `files` come, by path. */
+  readonly submodules?: Readonly<Record<string, string>>;
   /** SHA-256 of everything that the stack reads from the commit. While it is unchanged, no new render is needed. */
   readonly sourceDigest: string;
   readonly group: string | null;

@@ -15,7 +15,13 @@ export interface Listing {
   readonly entries: readonly TreeEntry[];
   /** Tree IDs by folder path. The root's path is empty. */
   readonly trees: ReadonlyMap<string, string>;
+  /** If submodules were replaced by their files: the commit as git has it, and their commits by path. */
+  readonly own?: Listing;
+  readonly pins?: ReadonlyMap<string, string>;
 }
+
+/** Counts files and folders, including those of submodules. */
+export const MAX_LISTING_ENTRIES = 200_000;
 
 const entriesByPath = new WeakMap<Listing, ReadonlyMap<string, readonly TreeEntry[]>>();
 

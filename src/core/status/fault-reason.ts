@@ -55,6 +55,7 @@ export const FAULT_REASONS = {
   DEPENDENCY_NOT_READY: 'DependencyNotReady',
   GIT_UNREACHABLE: 'SourceUnreachable',
   GIT_AUTH: 'SourceUnreachable',
+  SUBMODULE_UNAVAILABLE: 'SourceUnreachable',
   GIT_REF_MISSING: 'SourceUnreachable',
   GIT_OBJECT_MISSING: 'SourceUnreachable',
   GIT_TOO_LARGE: 'InvalidSpec',

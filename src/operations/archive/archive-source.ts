@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import type { CommitFacts, ListedTag, SignedObject, Source } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, SignedObject, Source, SubmodulePin } from '../../ports/source.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { PackReader } from './packed-files.ts';
@@ -79,6 +79,10 @@ export class ArchiveSource implements Required<Source> {
   async list(commit: string): Promise<Listing> {
     const synthetic = this.#findSynthetic(commit);
     return synthetic ? buildListing(commit, synthetic.files) : this.#upstream.list(commit);
+  }
+
+  async submodule(pin: SubmodulePin, waitMs?: number): Promise<Listing | null> {
+    return this.#upstream.submodule?.(pin, waitMs) ?? null;
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {

@@ -1,12 +1,14 @@
 // A source that also has the commit that merging a pull request would create. That commit exists only in memory.
+
 import { createHash } from 'node:crypto';
 import { mergeText } from '../../core/diff/merge-text.ts';
-import { type Fault, ignoreCodes } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
+import { readSubmoduleUrls } from '../source/submodule-reader.ts';
 
 const MAX_MERGED_FILES = 50;
 
@@ -19,7 +21,7 @@ export interface MergeInput {
   readonly changedPaths: readonly string[];
 }
 
-export type ReadOnlySource = Pick<Source, 'spec' | 'commit' | 'list' | 'blob'>;
+export type ReadOnlySource = Pick<Source, 'spec' | 'commit' | 'list' | 'submodule' | 'blob'>;
 
 const sha1 = (...parts: readonly (string | Uint8Array)[]): string =>
   parts.reduce((hash, part) => hash.update(part), createHash('sha1')).digest('hex');
@@ -27,6 +29,12 @@ const indexByPath = ({ entries }: Listing): Map<string, TreeEntry> => new Map(en
 const isSame = (a?: TreeEntry, b?: TreeEntry): boolean => a?.oid === b?.oid && a?.mode === b?.mode;
 const createConflictFault = (path: string): Fault =>
   notPreviewed(`${path} also changed on the tracked branch; merge that branch into this one`);
+
+/** A failure that is not the pull request's may name the host's files. */
+function hideHostFailure(error: unknown): never {
+  const isHosts = error instanceof Fault && error.code !== 'TREE_REFUSED' && error.code !== 'GIT_OBJECT_MISSING';
+  throw isHosts ? notPreviewed(`its fetch failed with ${error.code}`) : error;
+}
 
 function listFolders(path: string): readonly string[] {
   return path === '' ? [] : [dirname(path), ...listFolders(dirname(path))];
@@ -48,7 +56,8 @@ async function mergeFile(source: Source, versions: readonly TreeEntry[]): Promis
 
 /** Throws NOT_PREVIEWED if the two branches conflict. Renames are not detected. */
 export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOnlySource; commit: string }> {
-  const { source, target, base, head, changedPaths } = input;
+  const { source, base, head, changedPaths } = input;
+  const target = input.target.own ?? input.target;
   const [baseFiles, headFiles] = [indexByPath(await source.list(base)), indexByPath(await source.list(head))];
   const files = indexByPath(target);
   const trees = new Map(target.trees);
@@ -83,6 +92,12 @@ export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOn
       spec: source.spec,
       commit: async (id) => (id === commit ? facts : source.commit(id)),
       list: async (id) => (id === commit ? { commit, entries, trees } : source.list(id)),
+      async submodule(pin) {
+        // The comment could otherwise show any repository that the controller's credential can read.
+        if (![...(await readSubmoduleUrls(source, target)).values()].includes(pin.url))
+          throw notPreviewed('its URL is not on the tracked branch yet');
+        return source.submodule?.(pin).catch(hideHostFailure) ?? null;
+      },
       blob: async (oid, maxBytes) => blobs.get(oid) ?? source.blob(oid, maxBytes),
     },
   };

@@ -17,7 +17,7 @@ export function containsChange(
   const source = real.decrypted?.find(({ path }) => path === hostPath)?.source ?? hostPath;
   const roots = [getTreeDir(settings.stateDir, real.stack), real.overlay?.directory ?? []].flat();
   const [folder] = roots.flatMap((root) => pathWithin(root, source) ?? []);
-  return folder !== undefined && changed.some((path) => isWithin(path, folder));
+  return folder !== undefined && changed.some((path) => isWithin(path, folder) || isWithin(folder, path));
 }
 
 export const usesChangedFile = (settings: Settings, real: Desired, changed: readonly string[]): boolean =>

@@ -25,7 +25,7 @@ export async function readBump(input: SectionInput): Promise<Bump | null> {
 }
 
 async function readMerge(input: SectionInput): Promise<Bump | null> {
-  const { listing: accepted } = input.snapshot;
+  const accepted = input.snapshot.listing.own ?? input.snapshot.listing;
   const tracked = input.ctx.deps.source;
   const { commit, source: merged } = await mergeInMemory({ ...input, target: accepted });
   const listing = await merged.list(commit);
@@ -59,6 +59,7 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     object: (oid) => tracked.object(oid),
     commit: async (id) => (id === commit ? facts : tracked.commit(id)),
     list: async (id) => (id === commit ? listing : tracked.list(id)),
+    submodule: async (pin) => tracked.submodule?.(pin) ?? null,
     blob: async (oid, maxBytes) => blobs.get(oid) ?? tracked.blob(oid, maxBytes),
     descends: async (id, ancestor) => (ancestor === commit ? id === commit : tracked.descends(toTracked(id), ancestor)),
     commitsSince: (tip, without, limit) => tracked.commitsSince(toTracked(tip), without, limit),

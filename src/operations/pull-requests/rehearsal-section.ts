@@ -115,8 +115,8 @@ async function listTouchedStacks(
   if (paths.length === 0) return [];
   const existing = new Set(snapshot.listing.entries.map(({ path }) => path));
   const proposed = new Set((await source.list(head)).entries.map(({ path }) => path));
-  const isTouched = ({ layout, place, files }: LoadedStack): boolean => {
-    const used = new Set([place.file, ...files.map(({ path }) => path)]);
+  const isTouched = ({ layout, place, files, submodules = {} }: LoadedStack): boolean => {
+    const used = new Set([place.file, ...Object.keys(submodules), ...files.map(({ path }) => path)]);
     const isUsed = (path: string): boolean =>
       used.has(path) ||
       (path.endsWith('.job.yaml') && dirname(path) === dirname(place.file)) ||

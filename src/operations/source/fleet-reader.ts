@@ -1,4 +1,5 @@
 // Loads the fleet that a commit declares, and caches the last few results.
+
 import { awaitAll } from '../../core/async/concurrency.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import { type LoadCache, load } from '../../core/spec/load.ts';
@@ -10,6 +11,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { ComposeQueries } from './compose-queries.ts';
 import { RequestReader } from './request-reader.ts';
 import { getRepositoryName, listDeployedStacks, storeNameRecords } from './stack-names.ts';
+import { SubmoduleReader } from './submodule-reader.ts';
 
 /** The size limit for a declaration file. */
 export const MAX_SPEC_BYTES = 1024 * 1024;
@@ -23,6 +25,8 @@ export interface FleetSnapshot {
 }
 
 export class FleetReader {
+  /** How long a load waits for a submodule before it goes on without it. By default, until the fetch has ended. */
+  submoduleWaitMs: number | undefined;
   readonly #deps: Dependencies;
   readonly #compose: ComposeQueries;
   readonly #cache: LoadCache = new Map();
@@ -54,11 +58,12 @@ export class FleetReader {
     return false;
   }
 
-  async #load(commit: string): Promise<FleetSnapshot> {
+  async #load(commit: string, earlier?: SubmoduleReader): Promise<FleetSnapshot> {
     const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);
-    const listing = await source.list(commit);
-    const reader = new RequestReader(this.#deps, hostFiles, this.#compose, listing);
+    const submodules = earlier ?? new SubmoduleReader(this.#deps, await source.list(commit), this.submoduleWaitMs);
+    const { listing } = submodules;
+    const reader = new RequestReader(this.#deps, hostFiles, this.#compose, submodules);
     const input: LoadInput = {
       listing,
       bundled: settings.bundled,
@@ -80,11 +85,12 @@ export class FleetReader {
     while (!step.done) {
       const texts = new Map<LoadRequest, Text>();
       const read = async (request: LoadRequest): Promise<unknown> => texts.set(request, await reader.read(request));
-      // Host files are read together, so that the stacks on a hung disk wait for one time limit and not for one each.
-      await awaitAll(step.value.filter(isHostFile).map(read));
-      for (const request of step.value) if (!isHostFile(request)) await read(request);
+      // These are read together, so that the stacks on a hung disk or server wait for one time limit and not for one each.
+      await awaitAll(step.value.filter(mayHang).map(read));
+      for (const request of step.value) if (!mayHang(request)) await read(request);
       step = loading.next(texts);
     }
+    if (submodules.listing !== listing) return this.#load(commit, submodules);
     storeNameRecords(state, step.value);
     const snapshot: FleetSnapshot = {
       revision: {
@@ -108,7 +114,8 @@ export class FleetReader {
   }
 }
 
-const isHostFile = (request: LoadRequest): boolean => typeof request !== 'string' && request.kind === 'host-file';
+const mayHang = (request: LoadRequest): boolean =>
+  typeof request !== 'string' && (request.kind === 'host-file' || request.kind === 'submodule');
 
 const summarize = ({ stacks, broken, diagnostics }: LoadedFleet): string =>
   JSON.stringify([

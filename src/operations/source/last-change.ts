@@ -64,7 +64,13 @@ function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly stri
   const declarations = stack ? [stack.place.file] : (broken.get(name) ?? []).flatMap(({ place }) => place?.file ?? []);
   const folders = declarations.map(dirname).filter((folder) => folder !== '' && folder !== 'stacks');
   const app = stack?.layout.kind === 'app' ? [stack.layout.app.directory] : [];
-  const paths = [...declarations, ...folders, ...app, ...(stack?.files ?? []).map(({ path }) => path)];
+  const paths = [
+    ...declarations,
+    ...folders,
+    ...app,
+    ...Object.keys(stack?.submodules ?? {}),
+    ...(stack?.files ?? []).map(({ path }) => path),
+  ];
   return paths.length === 0 ? [] : [...paths, FLEET_FILE];
 }
 

@@ -1,30 +1,33 @@
 // Answers the loader's requests for one commit, and tracks the answers that can change while the commit stays the same.
+
 import { isAbsolute, join, resolve } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { LoadRequest, Query, Text } from '../../core/spec/loaded.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
-import type { Listing } from '../../core/state/listing.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { ComposeQueries } from './compose-queries.ts';
 import { listManagedProjects } from './stack-names.ts';
+import type { SubmoduleReader } from './submodule-reader.ts';
 
 export class RequestReader {
   readonly #deps: Dependencies;
   readonly #hostFiles: HostFiles;
   readonly #compose: ComposeQueries;
+  readonly #submodules: SubmoduleReader;
   readonly #oids: ReadonlyMap<string, string>;
   /** The fingerprint of each host path that was read. It is undefined for a file that did not exist. */
   readonly #fingerprints = new Map<string, string | undefined>();
   #hasRetryableFailure = false;
   #managedProjects: Promise<string[]> | undefined;
 
-  constructor(deps: Dependencies, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
+  constructor(deps: Dependencies, hostFiles: HostFiles, compose: ComposeQueries, submodules: SubmoduleReader) {
     this.#deps = deps;
     this.#hostFiles = hostFiles;
     this.#compose = compose;
-    this.#oids = new Map(listing.entries.map(({ path, oid }) => [path, oid]));
+    this.#submodules = submodules;
+    this.#oids = new Map(submodules.listing.entries.map(({ path, oid }) => [path, oid]));
   }
 
   /** A failure of the repository is thrown. Other failures are answers, so that they stop one stack only. */
@@ -49,11 +52,12 @@ export class RequestReader {
         () => false,
       ),
     );
-    return (await Promise.all(checks)).every(Boolean);
+    return (await Promise.all([...checks, this.#submodules.isCurrent()])).every(Boolean);
   }
 
   async #answer(query: Exclude<Query, { kind: 'lenient-text' }>): Promise<Text> {
     if (query.kind === 'host-file') return this.#readHostFile(query.path);
+    if (query.kind === 'submodule') return this.#submodules.read(query.path);
     if (query.kind === 'managed-projects') {
       this.#managedProjects ??= listManagedProjects(this.#deps);
       return JSON.stringify(await this.#managedProjects);

@@ -175,6 +175,8 @@ export interface HttpOptions {
   /** Delays every response until this promise resolves. */
   readonly hold?: Promise<void>;
   readonly redirectTo?: string;
+  /** Replaces the client's choice of protocol. */
+  readonly protocol?: string;
 }
 
 export interface GitServer {
@@ -216,7 +218,7 @@ export async function serve(root: string): Promise<GitServer> {
         REQUEST_METHOD: request.method!,
         CONTENT_TYPE: request.headers['content-type'] ?? '',
         HTTP_CONTENT_ENCODING: request.headers['content-encoding'] ?? '',
-        GIT_PROTOCOL: String(request.headers['git-protocol'] ?? ''),
+        GIT_PROTOCOL: options.protocol ?? String(request.headers['git-protocol'] ?? ''),
         REMOTE_ADDR: '127.0.0.1',
       },
     });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Run } from '../../process/run.ts';
-import { buildFetchArguments, buildGitEnvironment, buildMirrorArguments } from '../git-command.ts';
+import { buildFetchArguments, buildGitEnvironment, buildMirrorArguments, type FetchExtras } from '../git-command.ts';
 import {
   findMalformedHeaderOid,
   isLockContention,
@@ -53,7 +53,7 @@ export class ClientFetcher {
   }
 
   /** Fetches `ref` into FETCHED_REF and returns its object ID. */
-  async fetch(ref: string, signal: AbortSignal): Promise<string> {
+  async fetch(ref: string, signal: AbortSignal, more: FetchExtras = {}): Promise<string> {
     const previous = await this.#mirror.readRef(FETCHED_REF);
     const tooLarge = new AbortController();
     const { fetchBytes } = this.#options;
@@ -61,7 +61,7 @@ export class ClientFetcher {
     const mayCleanUp = !this.#isGcRunning;
     const watch = await watchPacks(this.#mirror.dir, fetchBytes, () => tooLarge.abort(this.#createTooLargeFault()));
     try {
-      await this.#runFetch(ref, AbortSignal.any([signal, tooLarge.signal]));
+      await this.#runFetch(ref, AbortSignal.any([signal, tooLarge.signal]), more);
       if ((await watch.sizeBytes()) > fetchBytes) tooLarge.abort(this.#createTooLargeFault());
       tooLarge.signal.throwIfAborted();
       const fetched = await this.#mirror.readRef(FETCHED_REF);
@@ -88,7 +88,7 @@ export class ClientFetcher {
     await this.#gc;
   }
 
-  async #runFetch(ref: string, signal: AbortSignal): Promise<void> {
+  async #runFetch(ref: string, signal: AbortSignal, more: FetchExtras): Promise<void> {
     const { dir } = this.#mirror;
     const { name } = this.#options;
     const until = performance.now() + this.#options.fetchMs;
@@ -97,6 +97,7 @@ export class ClientFetcher {
         refspecs: this.#options.tags ? [TAG_REFSPEC] : [],
         fsckSkipList: this.#fsckSkips.size > 0 ? this.#fsckSkipPath : null,
         allowShallow: this.#options.allowShallow,
+        ...more,
       };
       const { exitCode, stderr } = await this.#options.remote.run(
         (address) => buildFetchArguments(dir, address, ref, FETCHED_REF, extras),

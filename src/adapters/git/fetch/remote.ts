@@ -19,6 +19,8 @@ export interface RemoteOptions {
   readonly run: Run;
   readonly credentials: (() => Promise<Credentials>) | undefined;
   readonly network: Readonly<Record<string, string>> | undefined;
+  /** Confines redirects further, also those of a fetch without credentials. */
+  readonly mayRedirectTo?: (url: string) => boolean;
 }
 
 type BuildArguments = (address: SourceAddress) => readonly string[];
@@ -43,7 +45,7 @@ export class Remote {
     buildArguments: BuildArguments,
     input: Pick<RunInput, 'deadlineMs' | 'signal' | 'onStart' | 'maxOutputBytes'>,
   ): Promise<RunOutput> {
-    const { mirrorDir, network = readNetworkEnvironment() } = this.#options;
+    const { mirrorDir, mayRedirectTo, network = readNetworkEnvironment() } = this.#options;
     const until = performance.now() + input.deadlineMs;
     let credentials = await this.readCredentials();
     let address = this.#address;
@@ -52,7 +54,7 @@ export class Remote {
       this.#options.run({
         ...input,
         program: 'git',
-        args,
+        args: mayRedirectTo ? ['-c', 'http.followRedirects=false', ...args] : args,
         cwd: mirrorDir,
         env: { ...buildFetchEnvironment(mirrorDir, address, credentials, network), ...extraEnv },
         deadlineMs: Math.max(1, until - performance.now()),
@@ -73,7 +75,7 @@ export class Remote {
         GIT_TRACE_CURL_NO_DATA: '1',
       });
       const url = findSameOriginTarget(address.url, trace.stderr);
-      if (url === null) return result;
+      if (url === null || mayRedirectTo?.(url) === false) return result;
       address = { ...address, url };
     }
   }

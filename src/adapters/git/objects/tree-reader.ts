@@ -1,11 +1,10 @@
 // Lists all files of a commit. Trees are cached by ID, so a new commit costs only the trees that changed.
 import { Fault } from '../../../core/fault.ts';
-import type { Listing, TreeEntry } from '../../../core/state/listing.ts';
+import { type Listing, MAX_LISTING_ENTRIES as MAX_ENTRIES, type TreeEntry } from '../../../core/state/listing.ts';
 import type { ObjectReader } from './object-reader.ts';
 
 const MAX_TREE_BYTES = 16 * 1024 * 1024;
 const MAX_DEPTH = 64;
-const MAX_ENTRIES = 200_000;
 const MAX_PATH_LENGTH = 4_096;
 /** The cache holds about two fleets of the maximum size. */
 const MAX_CACHED_ENTRIES = 2 * MAX_ENTRIES;

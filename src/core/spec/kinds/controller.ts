@@ -41,6 +41,25 @@ const Status = Type.Object(
   { ...strict, description: 'a map with the credential that pushes the status document; `{}` uses that of the source' },
 );
 
+const gitAccess = {
+  username: Type.Optional(Type.String({ minLength: 1 })),
+  passwordFile: Type.Optional(Path),
+  sshKeyFile: Type.Optional(Path),
+  knownHostsFile: Type.Optional(Path),
+  caFile: Type.Optional(Path),
+};
+
+const SubmodulePrefix = Type.Object(
+  {
+    prefix: Type.String({
+      pattern: '^(?:/|[^\\s/:]+:)\\S{0,2000}$',
+      description: 'the start of a repository URL, or an absolute path',
+    }),
+    ...gitAccess,
+  },
+  { ...strict, description: 'a map with `prefix`, and the credential that is sent there' },
+);
+
 const Source = Type.Object(
   {
     name: Type.Optional(Name),
@@ -56,11 +75,10 @@ const Source = Type.Object(
       }),
     ),
     poll: Type.Optional(Duration),
-    username: Type.Optional(Type.String({ minLength: 1 })),
-    passwordFile: Type.Optional(Path),
-    sshKeyFile: Type.Optional(Path),
-    knownHostsFile: Type.Optional(Path),
-    caFile: Type.Optional(Path),
+    ...gitAccess,
+    submodules: Type.Optional(
+      Type.Array(SubmodulePrefix, { maxItems: 100, description: 'the places from which submodules may be fetched' }),
+    ),
     forge: Type.Optional(Forge),
     status: Type.Optional(Status),
   },

@@ -73,6 +73,7 @@ export function buildComposeStack(
     layout,
     files: project.entries,
     ...(project.unusable.length > 0 ? { unusable: project.unusable } : {}),
+    ...(project.submodules ? { submodules: project.submodules } : {}),
     sourceDigest,
     vars,
     ...settings,

@@ -37,7 +37,10 @@ export interface Variables {
 
 export class LoadContext {
   readonly input: LoadInput;
+  /** The fleet's own files. Stacks, apps and requests are looked for only here. */
   readonly tree: Tree;
+  /** Also has the files of submodules. */
+  readonly projectTree: Tree;
   /** The diagnostics that concern the whole fleet rather than one stack. */
   readonly diagnostics: Diagnostic[] = [];
   /** Compose files that have the path of a Stack document. */
@@ -50,7 +53,8 @@ export class LoadContext {
 
   constructor(input: LoadInput, cache: LoadCache) {
     this.input = input;
-    this.tree = new Tree(input.listing);
+    this.projectTree = new Tree(input.listing);
+    this.tree = input.listing.own ? new Tree(input.listing.own) : this.projectTree;
     this.#cache = cache;
   }
 
@@ -106,10 +110,10 @@ export class LoadContext {
   }
 
   *readDocument<K extends Kind>(kind: K, file: string): Reading<Document<K>> {
-    const key = `document ${kind} ${file} ${this.tree.identity(file)}`;
+    const key = `document ${kind} ${file} ${this.projectTree.identity(file)}`;
     const cached = this.getCached<Document<K>>(key);
     if (cached) return cached;
-    const text: Text = this.tree.entry(file)?.mode.startsWith('100')
+    const text: Text = this.projectTree.entry(file)?.mode.startsWith('100')
       ? yield* readText(file)
       : { refused: 'not-a-file' };
     const unread = { file, text: null, writtenVars: {}, value: null, raw: null, place: () => wholeFile(file) };

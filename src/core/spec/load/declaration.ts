@@ -131,7 +131,7 @@ function resolveListedPaths(
 function* readJobs(ctx: LoadContext, folders: readonly string[]): Reading<Document<'Job'>[]> {
   const jobs: Document<'Job'>[] = [];
   for (const folder of new Set(folders))
-    for (const { path, mode } of ctx.tree.below(folder))
+    for (const { path, mode } of ctx.projectTree.below(folder))
       if (dirname(path) === folder && path.endsWith('.job.yaml') && mode.startsWith('100'))
         jobs.push(yield* ctx.readDocument('Job', path));
   return jobs;

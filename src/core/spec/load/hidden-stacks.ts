@@ -16,20 +16,30 @@ import { findLinkOrSubmodule, followLinks } from './links.ts';
 import { selectNodes } from './node-selection.ts';
 import { reportSkipped } from './skipped.ts';
 
-const HELP = 'commit its files as a regular folder of this repository';
-
 export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Declaration[]): Reading<Candidate[]> {
   const { tree } = ctx;
   const declared = new Set(declarations.map(({ name }) => name));
   const hidden = new Map<string, Diagnostic>();
   const describeEntry = (path: string): string =>
     tree.entry(path)?.mode === '160000' ? 'a submodule' : 'a symbolic link';
+  const getHelp = (path: string): string =>
+    tree.entry(path)?.mode === '160000'
+      ? 'list its Compose file under `files` in a stack.yaml outside it'
+      : 'commit its files as a regular folder of this repository';
+  const projects = declarations.flatMap(({ project }) => project ?? []);
+  // The submodule was read for another stack of the same folder, so it hides nothing: the stack was renamed or removed.
+  const isReplaced = ({ directory }: DeployedStack, path: string): boolean =>
+    projects.some(({ layout, submodules }) => layout.directory === directory && submodules?.[path]);
+  const isUsed = (path: string): boolean =>
+    projects.some(
+      ({ layout, submodules }) => submodules?.[path] || layout.files.some((file) => isStrictlyWithin(file, path)),
+    );
   const refuse = (name: string, path: string): Diagnostic => ({
     severity: 'error',
     code: 'TREE_REFUSED',
     summary: `the stack \`${name}\` cannot be read: ${path} is ${describeEntry(path)}`,
     detail: 'Windlass does not look for stacks in submodules or linked folders; running containers are left alone',
-    help: HELP,
+    help: `${getHelp(path)}; to remove the stack, remove ${path} too`,
     place: wholeFile(path),
   });
 
@@ -37,7 +47,10 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
   for (const stack of ctx.input.deployed ?? []) {
     if (declared.has(stack.name)) continue;
     const path = findObstacle(ctx, stack);
-    const diagnostic = path === null ? checkHostSelection(ctx, stack, declarations) : refuse(stack.name, path);
+    const diagnostic =
+      path === null || isReplaced(stack, path)
+        ? checkHostSelection(ctx, stack, declarations)
+        : refuse(stack.name, path);
     if (diagnostic) hidden.set(stack.name, diagnostic);
     else if (fleetError && !stack.isFromArchive) hidden.set(stack.name, fleetInvalid(fleetError));
   }
@@ -45,7 +58,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
   const reported = new Set([...hidden.values()].map(({ place }) => place?.file));
   const globs = ctx.fleet?.value?.discover ?? [];
   for (const { path, mode } of tree.listing.entries) {
-    if (mode.startsWith('100') || reported.has(path)) continue;
+    if (mode.startsWith('100') || reported.has(path) || isUsed(path)) continue;
     const isParent =
       path === 'stacks' || isDiscovered(ctx, `${path}/any`) || globs.some((glob) => isStrictlyWithin(glob, path));
     if (!isDiscovered(ctx, path) && !isParent) continue;
@@ -62,7 +75,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
     const isMeantAsStack = isStackFolder(path) || globs.includes(path) || globs.includes(`${path}/`);
     if (mode === '160000' && isMeantAsStack && projectName !== '' && !declared.has(name))
       hidden.set(name, refuse(name, path));
-    else reportSkipped(ctx, path, `it is ${describeEntry(path)}`, `if it holds a stack, ${HELP}`);
+    else reportSkipped(ctx, path, `it is ${describeEntry(path)}`, `if it holds a stack, ${getHelp(path)}`);
   }
   return [...hidden].map(([name, diagnostic]) => ({
     name,

@@ -87,7 +87,7 @@ export function* inspectTreeEntries(entries: readonly TreeEntry[]): Reading<Tree
         refuse(
           entry.path,
           `${quoted(entry.path)} is refused: it is a submodule`,
-          'Windlass does not fetch submodules',
+          'its files are not available',
           'copy the files into the repository',
         ),
       );

@@ -147,7 +147,7 @@ export class ComposeGraph {
           'REFERENCE_MISSING',
           place,
           `\`${from.kind}\` names ${JSON.stringify(from.text)}, which cannot be read`,
-          `expected the file ${path} in the repository, outside any submodule`,
+          `expected the file ${path} in the repository`,
           'correct the path, or commit the file',
         );
       return [];

@@ -3,12 +3,14 @@ import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import type { Query, Text, UnusableEntry } from '../../loaded.ts';
-import { dirname } from '../../repository-path.ts';
+import { basename, dirname } from '../../repository-path.ts';
 import { inspectTreeEntries } from '../../validate/unsafe-entries.ts';
 import { type Reading, readText } from '../batch-reads.ts';
 import { wholeFile } from '../diagnostics.ts';
 import { followLinks, MAX_LINKS } from '../links.ts';
 import type { Tree } from '../tree.ts';
+
+type Failure = Extract<Text, { refused: 'failed' }>;
 
 export class ProjectFiles {
   readonly tree: Tree;
@@ -71,6 +73,8 @@ export class ProjectFiles {
   *read(path: string, from: Place): Reading<{ readonly text: Text; readonly isTracked: boolean }> {
     if (path.startsWith('/')) return { text: yield* this.ask({ kind: 'host-file', path }), isTracked: false };
     const real = yield* this.addThroughLinks(path, from);
+    const failure = real === null ? yield* this.#findSubmoduleFailure(path) : null;
+    if (failure) return { text: failure, isTracked: true };
     if (real === null || this.tree.hasFolder(real)) return { text: { refused: 'not-a-file' }, isTracked: true };
     if (!this.tree.entry(real)) {
       const text: Text =
@@ -98,8 +102,11 @@ export class ProjectFiles {
       const fresh = [...found].filter(({ path }) => !entries.has(path));
       for (const entry of fresh) entries.set(entry.path, entry);
       const inspected = yield* inspectTreeEntries(fresh);
-      for (const { path, diagnostic } of inspected.unusable)
-        unusable.push({ path, diagnostic: this.#placeAtReference(diagnostic) });
+      for (const { path, diagnostic } of inspected.unusable) {
+        const failure = yield* this.#askForSubmodule(path);
+        const reason = failure && { code: failure.code, summary: failure.message, help: failure.help ?? '' };
+        unusable.push({ path, diagnostic: this.#placeAtReference({ ...diagnostic, ...reason }) });
+      }
       pending = [];
       for (const { link, target } of inspected.targets) {
         links.push({ link, target });
@@ -121,6 +128,31 @@ export class ProjectFiles {
         ...[...this.#added.keys()].sort().map((path) => `${path} ${tree.identity(path)}`),
       ],
     };
+  }
+
+  /** The commits of the submodules that hold any of the entries. */
+  listPins(entries: readonly TreeEntry[]): Record<string, string> | undefined {
+    const pins = [...(this.tree.listing.pins ?? [])].filter(([root]) =>
+      entries.some(({ path }) => isWithin(path, root)),
+    );
+    for (const [root] of pins) this.outside.set(root, this.tree.identity(root));
+    return pins.length > 0 ? Object.fromEntries(pins) : undefined;
+  }
+
+  /** If `path` is a submodule, has it fetched, and returns why that failed. */
+  *#askForSubmodule(path: string): Reading<Failure | null> {
+    const answer = this.tree.entry(path)?.mode === '160000' ? yield* this.ask({ kind: 'submodule', path }) : '';
+    return typeof answer !== 'string' && answer.refused === 'failed' ? answer : null;
+  }
+
+  /** Why a file in a submodule cannot be read. */
+  *#findSubmoduleFailure(path: string): Reading<Failure | null> {
+    const passed: string[] = [];
+    yield* followLinks(this.tree, path, (link) => passed.push(link));
+    const failure = yield* this.#askForSubmodule(passed.at(-1) ?? '');
+    if (basename(path) !== '.env') return failure;
+    // The Compose file beside it has the same failure. A link into a submodule that is not permitted gets a warning.
+    return passed.length === 1 || failure?.code === 'TREE_REFUSED' ? null : failure;
   }
 
   /** The reference inside the folder that leads to a place outside it. */

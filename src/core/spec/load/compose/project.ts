@@ -55,6 +55,7 @@ export interface Project {
   readonly environment: Readonly<Record<string, string>>;
   readonly entries: readonly TreeEntry[];
   readonly unusable: readonly UnusableEntry[];
+  readonly submodules?: LoadedStack['submodules'];
   /** Identifies the content of `entries`, folders by their tree ID. */
   readonly identities: readonly string[];
   readonly diagnostics: readonly Diagnostic[];
@@ -65,16 +66,16 @@ type CachedProject = Pick<ProjectFiles, 'outside' | 'answers'> & { readonly proj
 /** Returns null if the folder holds no project. */
 export function* readProject(ctx: LoadContext, options: ProjectOptions): Reading<Project | null> {
   const hasOverlay = ctx.input.hasOverlay ?? false;
-  const key = `project ${JSON.stringify(options)} ${hasOverlay} ${ctx.tree.identity(options.folder)}`;
+  const key = `project ${JSON.stringify(options)} ${hasOverlay} ${ctx.projectTree.identity(options.folder)}`;
   const cached = ctx.getCached<CachedProject>(key);
   if (cached && (yield* isCurrent(ctx, cached))) return cached.project;
-  const files = new ProjectFiles(ctx.tree, options.folder, hasOverlay, options.isOverlayOnNode);
+  const files = new ProjectFiles(ctx.projectTree, options.folder, hasOverlay, options.isOverlayOnNode);
   const project = yield* buildProject(files, options);
   ctx.cacheIfReadable(key, { project, outside: files.outside, answers: files.answers }, files.diagnostics);
   return project;
 }
 
-function* isCurrent({ tree }: LoadContext, { outside, answers }: CachedProject): Reading<boolean> {
+function* isCurrent({ projectTree: tree }: LoadContext, { outside, answers }: CachedProject): Reading<boolean> {
   for (const [path, identity] of outside) if (tree.identity(path) !== identity) return false;
   for (const [query, answer] of answers)
     if (JSON.stringify(yield* readText(query)) !== JSON.stringify(answer)) return false;
@@ -152,6 +153,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
     extensions: graph.extensions,
     environment: passesDotenvAsVars ? publicValues : {},
     ...collected,
+    submodules: files.listPins(collected.entries),
     diagnostics: files.diagnostics,
   };
 }
