@@ -1,5 +1,5 @@
 // Runs git in the operator's clone, with their configuration and signing agents. Only those agents may prompt.
-import { readlinkSync } from 'node:fs';
+import { fstatSync, globSync, statSync } from 'node:fs';
 import { Fault } from '../../../core/fault.ts';
 import { ProcessError, type Run, type RunInput, type RunOutput } from '../../process/run.ts';
 
@@ -28,6 +28,9 @@ const INHERITED_VARIABLES = [
   'SSH_ASKPASS',
   'SSH_ASKPASS_REQUIRE',
   'SSH_SK_PROVIDER',
+  // macOS selects its git with the first, and WSL starts a signing program of Windows with the second.
+  'DEVELOPER_DIR',
+  'WSL_INTEROP',
   'GNUPGHOME',
   'GPG_TTY',
   'GPG_AGENT_INFO',
@@ -87,10 +90,12 @@ export function buildOperatorEnvironment(env: Readonly<Record<string, string | u
   };
 }
 
+/** Looks for the device of standard input under the names that Linux and macOS give terminals. */
 function findTerminal(): string | null {
   try {
-    const path = readlinkSync('/proc/self/fd/0');
-    return path.startsWith('/dev/') ? path : null;
+    const { rdev } = fstatSync(0);
+    const isInput = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.rdev === rdev;
+    return globSync(['/dev/pts/*', '/dev/tty?*', '/dev/console']).find(isInput) ?? null;
   } catch {
     return null;
   }
