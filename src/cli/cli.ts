@@ -19,7 +19,7 @@ import {
   type ServerOptions,
 } from './command.ts';
 import { EXIT } from './exit-codes.ts';
-import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
+import { formatCommandHelp, formatFlagsHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
 import { type Environment, readCredentials, selectServer } from './remote.ts';
@@ -178,6 +178,7 @@ const describeUnknownCommand = (name: string, intended: string | undefined): str
 
 function routeHelp(first: string | undefined, second: string | undefined): Route {
   if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
+  if (first === 'flags') return { kind: 'help', text: formatFlagsHelp(), code: EXIT.done };
   const group = COMMANDS.filter((candidate) => listCommandNames(candidate).includes(first));
   const command = group.find((candidate) => candidate.path.length === 1 || candidate.path[1] === second);
   if (command) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };

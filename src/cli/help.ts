@@ -1,7 +1,6 @@
 // Generates help text from the command declarations, so that it always matches the parser.
 import type { Command, Flag } from './command.ts';
 import { HELP_SECTIONS, type HelpRow, isInSection } from './help-sections.ts';
-import { SERVER_FLAGS } from './remote.ts';
 import { type Definition, formatDefinitions, measureTerms, wrapShellCommand, wrapText } from './views/wrap.ts';
 
 export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
@@ -20,7 +19,7 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   config: {
     type: 'string',
     value: 'FILE',
-    help: 'the controller configuration; default: ./windlass.yaml, if present',
+    help: 'the controller configuration; default: ./windlass.yaml, or else that of the controller',
   },
   host: { type: 'string', value: 'ADDRESS', help: "the engine of the node local; default: the docker client's" },
   settle: { type: 'string', value: '10s', help: 'how long a stack must stay healthy for a deploy to succeed' },
@@ -90,12 +89,10 @@ export function formatGroupHelp(name: string, group: readonly Command[]): string
 
 export function formatCommandHelp(command: Command): string {
   const outputs = command.outputs ?? ['json'];
-  const globalFlags = Object.entries(GLOBAL_FLAGS)
-    .filter(([name]) => name !== 'output' || outputs.length > 0)
-    .filter(([name]) => command.remote || !SERVER_FLAGS.includes(name))
-    .map(([name, flag]): [string, Flag] =>
-      name === 'output' ? [name, { ...flag, value: outputs.join('|') }] : [name, flag],
-    );
+  const globalFlags = [
+    ...(outputs.length > 0 ? [`-o ${outputs.join('|')}`] : []),
+    command.remote ? '--server URL' : '--config FILE',
+  ];
   const commandFlags = Object.entries(command.flags ?? {});
   return [
     command.summary,
@@ -106,6 +103,9 @@ export function formatCommandHelp(command: Command): string {
     wrapShellCommand(command.example, 'example: '),
     '',
     ...(commandFlags.length > 0 ? [formatDefinitions('flags', commandFlags.map(describeFlag)), ''] : []),
-    formatDefinitions('global flags', globalFlags.map(describeFlag)),
+    `global flags: ${globalFlags.join(', ')} and more: windlass help flags`,
   ].join('\n');
 }
+
+export const formatFlagsHelp = (): string =>
+  formatDefinitions('global flags', Object.entries(GLOBAL_FLAGS).map(describeFlag));

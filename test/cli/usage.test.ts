@@ -70,6 +70,13 @@ describe('help', () => {
     for (const name of Object.keys(GLOBAL_FLAGS)) expect(out).toContain(`--${name}`);
   });
 
+  it('for a command has one line for the global flags, which have their own page', async () => {
+    const { out } = await windlass(null, ['get', '--help']);
+    expect(out.trimEnd().split('\n').at(-1)).toBe('global flags: -o json, --server URL and more: windlass help flags');
+    const page = (await windlass(null, ['help', 'flags'])).out;
+    for (const name of Object.keys(GLOBAL_FLAGS)) expect(page).toContain(`--${name}`);
+  });
+
   it('for status is that of get', async () => {
     expect(await windlass(null, ['status', '--help'])).toEqual(await windlass(null, ['get', '--help']));
   });
