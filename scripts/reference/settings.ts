@@ -15,7 +15,7 @@ export function renderSettings(): string[] {
     'In a key, `[]` stands for a list item and `*` for a name that you choose. A nested key is required only if its parent is present.',
     table(['Type', 'Format'], Object.entries(FORMATS).map(([name, { description = '' }]) => [name, description])),
     '## windlass.yaml',
-    'The kind is `Controller`. Flags override the environment, which overrides this file. Paths are relative to the working directory.',
+    'The kind is `Controller`. Flags override the environment, which overrides this file. Paths are relative to the [working directory of the controller](controller.md#how-commands-find-the-settings).',
     renderKind('Controller'),
     '## Environment',
     table(['Variable', 'Description'], Object.entries(ENVIRONMENT).map(([names, description]) => [names.split(' ').map(code).join(', '), description])),

@@ -67,6 +67,7 @@ import { collectMetrics } from './system/metrics.ts';
 import { requireNoController, runController, runControllerOnce } from './system/run-controller.ts';
 import { isControllerReady, watchTimings } from './system/running-controller.ts';
 import { testReceivers } from './system/test-receivers.ts';
+import { warnIfVolatile } from './system/volatile-path.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { createStandby } from './trust/standby.ts';
@@ -209,6 +210,7 @@ export class App {
       sessions: expose(ctx, listSessions),
       revokeSessions: expose(ctx, revokeSessions),
       doctor: expose(ctx, runDoctor),
+      warnIfVolatile: expose(ctx, warnIfVolatile),
       writeKit: expose(ctx, writeKit),
       takeOver: expose(ctx, thenPublish(takeOver, { force: true })),
       testReceivers: expose(ctx, testReceivers),

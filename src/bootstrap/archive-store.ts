@@ -1,10 +1,12 @@
 // Opens one archive store together with the restic repository that replication fills inside it. The main store reads
 // such a repository too, because a replica may take its place on a new host.
+
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
+import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { ResticRepository } from '../adapters/restic/repository.ts';
 import { openFolderFiles, type RepositoryFiles } from '../adapters/restic/repository-files.ts';
@@ -34,13 +36,16 @@ export function openArchiveStore(
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
     (await current.contains(location)) || ((await tools.holdsElsewhere?.(location)) ?? false);
+  const beforeAdding = async (): Promise<void> => {
+    if (place.kind === 'dir') await assertDurable(place.directory, stateDir);
+  };
   const {
     store: bare,
     repositories: [currentFiles, ...formerFiles],
     ...rest
   } = place.kind === 'dir'
     ? {
-        store: new DirStore({ directory: place.directory, holdsElsewhere }),
+        store: new DirStore({ directory: place.directory, holdsElsewhere, beforeAdding }),
         repositories: [openFolderFiles(place.directory)] as const,
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere });
@@ -59,6 +64,7 @@ export function openArchiveStore(
     // A snapshot belongs to one archive, so another cannot rely on it as it can on a blob.
     store: { ...store, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
     createCopier: (source) => async (blobs, options) => {
+      await beforeAdding();
       // A blob is read before a snapshot, so one that exists is reused or replaced.
       const lacking: SnapshotBlob[] = [];
       for (const payload of blobs) if (!(await bare.hasBlob(payload.blob.digest))) lacking.push(payload);

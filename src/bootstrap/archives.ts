@@ -8,6 +8,7 @@ import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { streamRegularFile, writeStreamAtomically } from '../adapters/files/stream-file.ts';
+import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
@@ -34,9 +35,11 @@ export function openArchiveBackend(
   };
   const { place } = options;
   const directory = (place?.kind === 'dir' ? place.directory : null) ?? join(stateDir, 'archives');
+  const resticFolder = /^(?:local:\/?|\/)(.*)/.exec(options.restic?.repository ?? '')?.[1];
   const repository = options.restic
     ? new ResticRepository({
         ...options.restic,
+        ...(resticFolder && { beforeAdding: () => assertDurable(`/${resticFolder}`, stateDir) }),
         programs: { run, spawnStream },
         redactor,
         cacheDirectory: join(stateDir, 'restic-cache'),

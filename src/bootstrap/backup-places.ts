@@ -1,9 +1,11 @@
 // Opens the folder of a controller's own backups in each archive store.
+
 import { statfs } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { isNetworkFileSystemType } from '../adapters/files/network-file-system.ts';
+import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { BackupPlace } from '../ports/installation.ts';
 import type { ArchiveOptions } from './options.ts';
@@ -23,7 +25,8 @@ export function openBackupPlaces(
           ({ type }) => isNetworkFileSystemType(type),
           () => false,
         );
-      return { store: new DirStore({ directory: join(outer, folder) }), isOffHost };
+      const beforeAdding = () => assertDurable(outer, stateDir);
+      return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), isOffHost };
     }
     const inner =
       place.kind === 's3'

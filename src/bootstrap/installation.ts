@@ -9,6 +9,7 @@ import { openSigningKey, SIGNING_KEY_FILE, type SigningKey } from '../adapters/a
 import { pathExists, readFromDisk } from '../adapters/files/disk-calls.ts';
 import { replacePrivateFile } from '../adapters/files/private-file.ts';
 import { markFiles, readFiles } from '../adapters/files/saved-files.ts';
+import { assertDurable, findVolatility } from '../adapters/files/volatile-paths.ts';
 import { type Database, openDatabase } from '../adapters/sqlite/database.ts';
 import { dumpStore, dumpVault, markStore, markVault } from '../adapters/sqlite/dump.ts';
 import { STORE_SCHEMA } from '../adapters/sqlite/schema.ts';
@@ -22,6 +23,7 @@ import type { BackupPlace, Installation } from '../ports/installation.ts';
 import { openBackupPlaces } from './backup-places.ts';
 import type { DependencyOptions } from './options.ts';
 import { parseConfigText } from './settings/config-file.ts';
+import { createRecord, getRecordPath, listChangedSettings, tryReadRecord } from './settings/record.ts';
 
 const EMPTY_SETTINGS = 'apiVersion: windlass/v1\nkind: Controller\n';
 
@@ -39,7 +41,7 @@ export function openInstallation(
     config: null,
   };
   const hasRelativePaths = listNamedPaths(settings.config).some(({ path }) => !isAbsolute(path));
-  const workDir = hasRelativePaths ? process.cwd() : settingsFile ? dirname(settingsFile.path) : stateDir;
+  const workDir = !settingsFile ? stateDir : hasRelativePaths ? settingsFile.workDir : dirname(settingsFile.path);
   const places = new Map<string, readonly BackupPlace[]>();
   let signingKey: SigningKey | undefined;
   let store: Database | undefined;
@@ -71,6 +73,17 @@ export function openInstallation(
       }
       return settings;
     },
+    recordController(owner, listen) {
+      replaceFile(
+        getRecordPath(stateDir),
+        `${JSON.stringify(createRecord(stateDir, settingsFile, { owner, listen }))}\n`,
+      );
+    },
+    compareWithController(owner) {
+      const record = tryReadRecord(stateDir);
+      if (record?.owner !== owner) return null;
+      return { settingsPath: record.settingsPath, changed: listChangedSettings(record, settingsFile) };
+    },
     readVariables: (config) => selectVariables(config, process.env),
     async readKeys() {
       getSigningKey();
@@ -91,15 +104,15 @@ export function openInstallation(
     markFiles,
     readFiles,
     exists: (path) => pathExists(path),
+    findVolatility: (path) => findVolatility(path, stateDir),
+    assertDurable: (path) => assertDurable(path, stateDir),
     openPlaces(controller) {
       const opened = places.get(controller) ?? openBackupPlaces(controller, stateDir, archives, tools);
       places.set(controller, opened);
       return opened;
     },
     async writeKit(path, text, lock) {
-      const createFault = (reason: string, cause?: unknown) =>
-        new Fault('FILES_FAILED', `${path} ${reason}`, { cause });
-      replacePrivateFile(path, await encryptKit(text, lock), createFault);
+      replaceFile(path, await encryptKit(text, lock));
     },
     async close() {
       for (const place of [...places.values()].flat()) await place.store.close().catch(() => {});
@@ -108,3 +121,6 @@ export function openInstallation(
     },
   };
 }
+
+const replaceFile = (path: string, text: string): void =>
+  replacePrivateFile(path, text, (reason, cause) => new Fault('FILES_FAILED', `${path} ${reason}`, { cause }));

@@ -1,17 +1,19 @@
 // Opens the application for one command. The heavy modules are loaded only after the settings have proved valid.
+
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Flags, type OpenedApp, type RequiredResources, textFlag } from '../cli/command.ts';
+import { getErrorMessage } from '../core/fault.ts';
 import { describeUnencrypted } from '../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import { assertBootstrapFinished } from './new-host/unfinished.ts';
-import { readConfigFile } from './settings/config-file.ts';
 import { loadSettings } from './settings/load.ts';
-import { findEnclosingClone } from './settings/source.ts';
+import { findNamedSource, locateSettings } from './settings/locate.ts';
+import { findEnclosingClone, isInRepository } from './settings/source.ts';
 
 /**
  * Opens the repository and state directory that a command works on. Throws UsageError, or a Fault for an unusable state
@@ -26,15 +28,18 @@ export async function openApp(
 ): Promise<OpenedApp> {
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
-  let settings = await loadSettings(flags, { detached });
+  const isOnClone = detached && (findNamedSource(flags) !== undefined || isInRepository('.'));
+  const user = isOnClone ? 'clone' : needs === 'controller' ? needs : 'command';
+  let settings = await loadSettings(flags, { detached, user });
   // A configured remote has no working tree, so --worktree means the checkout that contains the working directory.
   const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
   if (detached && (settings.source === null || wantsCheckout))
     settings = await loadSettings(
       { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
-      { detached },
+      { detached, user },
     );
-  const { source, unsupported, pollMs, intervalMs, schedule, ...configured } = settings;
+  const { source, unsupported, pollMs, intervalMs, schedule, api, warning, ...configured } = settings;
+  if (warning !== undefined) warn(`warning: ${warning}`);
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
   const [{ openDependencies }, { App }, { watchChanges }] = await Promise.all([
@@ -63,7 +68,7 @@ export async function openApp(
       deps = await openDependencies({ ...options, source: storedSource });
     } else deps = { ...deps, source: createUnconfiguredSource(placeholder.name) };
   }
-  if (detached && (await readConfigFile(textFlag(flags, 'config'))) === null)
+  if (detached && options.settingsFile === undefined)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
   // A plain address of `local` is usually a socket proxy on this host, so only `nodes` and `doctor` mention it.
   for (const [node, { isUnencrypted }] of deps.nodeConnections ?? [])
@@ -78,9 +83,21 @@ export async function openApp(
   const app = new App(deps);
   // A bootstrap backs the controller up itself, once its state is complete.
   const backUpChanges = isBootstrap ? null : watchChanges(deps, warn);
+  const listen = textFlag(flags, 'listen');
   return {
     app,
-    startServer: async (lifetime) => (await import('./server.ts')).startConfiguredServer(app, deps, flags, lifetime),
+    startServer: async (lifetime) =>
+      (await import('./server.ts')).startConfiguredServer(app, deps, { api, listen }, lifetime),
+    checkServer: async () => (await import('./server.ts')).checkConfiguredServer(deps, { api, listen }),
+    async recordSettings() {
+      await app.system.requireNoController();
+      try {
+        deps.installation?.recordController(deps.settings.owner, listen ?? api?.listen ?? null);
+      } catch (error) {
+        // A full disk must not keep the controller from starting.
+        warn(`warning: commands in other folders may need --config: ${getErrorMessage(error)}`);
+      }
+    },
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
     ...(schedule === undefined ? {} : { schedule }),
@@ -99,6 +116,6 @@ export async function hasState(flags: Flags): Promise<boolean> {
 
 /** Whether windlass.yaml configures a node besides `local`. */
 export async function hasNodes(flags: Flags): Promise<boolean> {
-  const config = await readConfigFile(textFlag(flags, 'config'));
+  const { config } = await locateSettings(flags);
   return Object.keys(config?.nodes ?? {}).some((name) => name !== LOCAL_NODE);
 }

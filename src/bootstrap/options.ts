@@ -16,6 +16,8 @@ import type { TrustConfig } from '../ports/trust-config.ts';
 export interface SettingsFile {
   /** An absolute path, the same however the command line named the file's folder. */
   readonly path: string;
+  /** The folder from which its relative paths start. */
+  readonly workDir: string;
   readonly text: string;
   readonly config: Controller;
 }

@@ -6,11 +6,11 @@ import { Fault } from '../core/fault.ts';
 import type { EngineSurvey } from '../core/init/engine-projects.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import { resolveNodeRoute } from './node-route.ts';
-import { readConfigFile } from './settings/config-file.ts';
+import { locateSettings } from './settings/locate.ts';
 import { parseEngine } from './settings/nodes.ts';
 
 export async function surveyEngines(flags: Flags, signal: AbortSignal): Promise<readonly EngineSurvey[]> {
-  const options = parseEngine(textFlag(flags, 'host'), await readConfigFile(textFlag(flags, 'config')));
+  const options = parseEngine(textFlag(flags, 'host'), (await locateSettings(flags)).config);
   const others = flags['single-node'] === true ? [] : Object.keys(options.engines ?? {});
   const answers = await Promise.all(
     [...new Set([LOCAL_NODE, ...others])].map(async (node) => {

@@ -31,11 +31,12 @@ export type RawObjectSource = (gitDir: string, rev: string) => Promise<ReadOutco
 /**
  * The resources that a command requires.
  * - `source`: a configured repository.
+ * - `controller`: like `source`, for the command whose settings the others follow.
  * - `state`: only the state directory. The repository defaults to the one that was last deployed from.
  * - `scratch`: a repository (default: the current clone) and, unless --state is given, a temporary state directory.
  * - `snapshot`: like `scratch` but without history, so a shallow clone or (with --worktree) uncommitted files work.
  */
-export type RequiredResources = 'source' | 'state' | 'scratch' | 'snapshot';
+export type RequiredResources = 'source' | 'controller' | 'state' | 'scratch' | 'snapshot';
 
 export interface ServerLifetime {
   readonly log: Log;
@@ -55,6 +56,10 @@ export interface OpenedApp {
   readonly schedule?: ZonedSchedule;
   /** Starts the HTTP server, or returns null if it is off. */
   readonly startServer?: (lifetime: ServerLifetime) => Promise<ServerHandle | null>;
+  /** Throws what would keep the HTTP server from starting. */
+  readonly checkServer?: () => Promise<void>;
+  /** Lets commands in other folders find these settings. Throws LOCK_HELD if a controller is running. */
+  readonly recordSettings?: () => Promise<void>;
   close(): Promise<void>;
 }
 

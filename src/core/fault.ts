@@ -211,6 +211,10 @@ export const FAULTS = {
     retry: 'retry',
     help: 'pull an image with GNU tar, coreutils and findutils on the node, such as debian:stable-slim, and name it in `nodes.NAME.helperImage` in windlass.yaml',
   },
+  PATH_NOT_DURABLE: {
+    retry: 'manual',
+    help: 'choose a path on a disk; in a container, use the state directory or mount a host folder (`-v DIR:DIR`), and first copy out what is already there',
+  },
   PATH_NOT_SHARED: {
     retry: 'manual',
     help: 'bind-mount a host directory at the same path in the container (`-v DIR:DIR`) and name it with --state or --overlay; if the current directory holds data, copy it there before you remove the container',

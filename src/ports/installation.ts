@@ -1,6 +1,8 @@
-// What the controller needs of its own host in order to back itself up.
+// What the controller needs of its own host in order to check its settings and back itself up.
+
 import type { DatabaseDump, Layout, SavedFiles, Variables } from '../core/self-backup/contents.ts';
 import type { Controller } from '../core/spec/kinds/controller.ts';
+import type { Volatility } from '../core/volatility.ts';
 import type { ArchiveStore } from './archive-store.ts';
 
 /** A file, or a folder with all its files. */
@@ -42,6 +44,12 @@ export interface Installation {
   readonly seal: BackupSeal;
   /** Reads windlass.yaml again. While it is invalid, the result is the last valid one. */
   readSettings(): Promise<{ readonly text: string; readonly config: Controller | null }>;
+  /** Records that a controller starts with these settings, so that commands find them. */
+  recordController(owner: string, listen: string | null): void;
+  /** Returns that controller's file, and the top-level keys that differ here. Null if it has recorded nothing. */
+  compareWithController(
+    owner: string,
+  ): { readonly settingsPath: string | null; readonly changed: readonly string[] } | null;
   /** Selects from the environment of this process. */
   readVariables(config: Controller | null): Variables;
   /** Creates the keys if needed. */
@@ -55,6 +63,10 @@ export interface Installation {
   markFiles(roots: readonly FileRoot[]): Promise<string>;
   readFiles(roots: readonly FileRoot[]): Promise<SavedFiles>;
   exists(path: string): Promise<boolean>;
+  /** Returns null unless files there would vanish with a container or a reboot. */
+  findVolatility(path: string): Promise<Volatility | null>;
+  /** Throws PATH_NOT_DURABLE. */
+  assertDurable(path: string): Promise<void>;
   /** The main store comes first. The same ID always gives the same objects. */
   openPlaces(controller: string): readonly BackupPlace[];
   /** Encrypts the text, and creates or replaces the file atomically. */

@@ -34,7 +34,7 @@ export function createSharedPathCheck(host: EngineHost, directories: SharedDirec
   };
 }
 
-function isInContainer(): boolean {
+export function isInContainer(): boolean {
   return existsSync('/.dockerenv') || existsSync('/run/.containerenv') || 'KUBERNETES_SERVICE_HOST' in process.env;
 }
 

@@ -25,6 +25,8 @@ export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environmen
    * The directory of the cleanup records. It belongs with the archive store whose manifests reference the snapshots.
    */
   readonly directory: string;
+  /** Runs before a writer is opened, and throws to refuse it. */
+  readonly beforeAdding?: () => Promise<void>;
   readonly nowMs?: () => number;
   /**
    * How long a writer waits for the previous one. The default of 6 hours is safe because no service is quiesced yet.
@@ -51,6 +53,7 @@ export class ResticRepository implements BlobRepository {
   }
 
   async open(signal: AbortSignal): Promise<BlobWriter> {
+    await this.#options.beforeAdding?.();
     const { lock, repository } = await this.#lockRepository(signal, 'append');
     let isClosed = false;
     return {

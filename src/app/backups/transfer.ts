@@ -4,6 +4,7 @@ import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { Call } from '../call.ts';
+import { warnIfVolatile } from '../system/volatile-path.ts';
 import { acceptDefaultStore } from './accept.ts';
 
 export interface ArchiveExportInput {
@@ -27,11 +28,12 @@ export type ArchiveImportResult = Awaited<ReturnType<ArchiveBackend['importFrom'
 export async function exportArchiveFile(
   ctx: OperationContext,
   { id: prefix, path }: ArchiveExportInput,
-  { signal }: Call,
+  call: Call,
 ): Promise<ArchiveExportResult> {
   const catalog = new ArchiveCatalog(ctx.deps);
   const id = await catalog.find(prefix);
-  const { sizeBytes } = await catalog.exportTo(id, path, signal);
+  const { sizeBytes } = await catalog.exportTo(id, path, call.signal);
+  await warnIfVolatile(ctx, path, call);
   const { signedBy } = await catalog.show(id);
   return { id, path, sizeBytes, signedBy };
 }

@@ -41,6 +41,7 @@ export async function writeKit({ deps }: OperationContext, input: KitInput, { si
     throw new Fault('USAGE', `the last kit was written with ${earlier.settingsPath}; name the settings with --config`);
   if (file !== state.controller.kit.get()?.path && (await installation.exists(file)))
     throw new Fault('USAGE', `${file} already exists and is not the last recovery kit; choose another file name`);
+  await installation.assertDurable(file);
   const lock = await input.askLock();
   // A mistyped recipient must fail before anything is recorded.
   if ('recipients' in lock) await envelope.seal(lock.recipients, '');

@@ -22,22 +22,38 @@ export class InvalidConfig extends Error {
 export const readConfigFile = async (path: string | undefined): Promise<Controller | null> =>
   (await readSettingsFile(path))?.config ?? null;
 
+/** Reads the named file, or else the one in the working directory. */
 export async function readSettingsFile(path: string | undefined): Promise<SettingsFile | null> {
-  const file = path ?? 'windlass.yaml';
-  if (!existsSync(file)) {
-    if (path === undefined) return null;
-    throw new UsageError(`the configuration file ${file} does not exist`);
+  // The working directory may be one that this user cannot read.
+  if (path === undefined && !existsSync('windlass.yaml')) return null;
+  const file = await findSettingsFile(path ?? 'windlass.yaml', process.cwd(), basename(path ?? 'windlass.yaml'));
+  if (file === null) throw new UsageError(`the configuration file ${path} does not exist`);
+  return file;
+}
+
+/** Returns null only if the file does not exist. Diagnostics call it `name`. */
+export async function findSettingsFile(file: string, workDir: string, name = file): Promise<SettingsFile | null> {
+  let text: string;
+  try {
+    if (statSync(file).size > MAX_CONFIG_BYTES)
+      throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
+    text = readFileSync(file, 'utf8');
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
+    if (code === undefined) throw error;
+    throw new UsageError(
+      `cannot read the configuration file ${file}: ${code}\n  help     run this as the controller's user, or name another file with --config`,
+    );
   }
-  if (statSync(file).size > MAX_CONFIG_BYTES)
-    throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
-  const text = readFileSync(file, 'utf8');
-  return { path: join(realpathSync(dirname(file)), basename(file)), text, config: await parseConfigText(file, text) };
+  const path = join(realpathSync(dirname(file)), basename(file));
+  return { path, workDir, text, config: await parseConfigText(name, text) };
 }
 
 /** `file` is for messages. Throws InvalidConfig. */
 export async function parseConfigText(file: string, text: string): Promise<Controller> {
   const { checkText } = await import('../../core/spec/validate/check-document.ts');
-  const checked = checkText('Controller', basename(file), text);
+  const checked = checkText('Controller', file, text);
   if (checked.value !== null) {
     const diagnostics = [
       ...checkReconcileSchedule(checked.value, checked.place),
@@ -49,6 +65,6 @@ export async function parseConfigText(file: string, text: string): Promise<Contr
   }
   // A diagnostic must not quote the token in a URL.
   const masked = text.replace(/(?<=https?:\/\/)[^\s/]+(?=@)/gi, (login) => login.replace(/\w/g, 'x'));
-  const { raw, diagnostics } = checkText('Controller', basename(file), masked);
+  const { raw, diagnostics } = checkText('Controller', file, masked);
   throw new InvalidConfig(hideReceiverUrls(raw, diagnostics));
 }

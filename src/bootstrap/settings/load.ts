@@ -1,7 +1,6 @@
 // Loads the settings of a command. Flags override the environment, which overrides windlass.yaml and the defaults.
 
-import { homedir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
@@ -9,11 +8,11 @@ import type { ZonedSchedule } from '../../core/status/schedule.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
-import { readSettingsFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
 import { parseHeartbeat } from './heartbeat.ts';
 import { parseHostAccess } from './host-access.ts';
+import { findNamedSource, locateSettings, type SettingsUser } from './locate.ts';
 import { findControllerOverlay, parseEngine, parseNodes } from './nodes.ts';
 import { parseReceivers } from './notify.ts';
 import { parseRehearsals } from './rehearsals.ts';
@@ -29,20 +28,23 @@ export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
   readonly pollMs?: number;
   readonly intervalMs?: number;
   readonly schedule?: ZonedSchedule;
+  readonly api: Controller['api'];
+  readonly warning: string | undefined;
   /** The settings in windlass.yaml that this version does not support. */
   readonly unsupported: readonly string[];
 }
 
 /** With `detached`, a local clone may have a detached HEAD, as is usual in CI. Throws UsageError or InvalidConfig. */
-export async function loadSettings(flags: Flags, { detached = false } = {}): Promise<LoadedSettings> {
-  const settingsFile = await readSettingsFile(textFlag(flags, 'config'));
-  const config = settingsFile?.config ?? null;
+export async function loadSettings(
+  flags: Flags,
+  { detached = false, user = 'command' }: { readonly detached?: boolean; readonly user?: SettingsUser } = {},
+): Promise<LoadedSettings> {
+  const { file: settingsFile, config, stateDir, warning } = await locateSettings(flags, user);
   const declared = config?.sources?.[0];
-  const sourceOverride = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
+  const sourceOverride = findNamedSource(flags);
   const url = sourceOverride ?? declared?.url;
   // The ref in windlass.yaml applies only to the repository configured there.
   const ref = textFlag(flags, 'ref') ?? (sourceOverride === undefined ? declared?.ref : undefined);
-  const state = textFlag(flags, 'state') ?? (process.env['WINDLASS_STATE'] || undefined) ?? config?.state;
   const settleMs =
     flags['settle'] === undefined ? parseOptionalDuration(config?.reconcile?.settle) : durationFlag(flags, 'settle', 0);
   const { concurrency, pruneLimit, interval, timeout, windows = [] } = config?.reconcile ?? {};
@@ -51,7 +53,9 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
   const intervalMs = parseOptionalDuration(interval);
   return {
     ...(settingsFile && { settingsFile }),
-    stateDir: resolveStateDir(state),
+    stateDir,
+    warning,
+    api: config?.api,
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
     ...(sourceOverride === undefined || sourceOverride === declared?.url
       ? { ...parseAccess(declared), ...parseForge(declared) }
@@ -68,7 +72,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseReconcileSchedule(config),
     nodes: parseNodes(config),
     ...parseTrust(config),
-    ...parseHostAccess(config, textFlag(flags, 'config') ?? 'windlass.yaml'),
+    ...parseHostAccess(config, textFlag(flags, 'config') ?? settingsFile?.path ?? ''),
     ...parseArchives(config),
     ...parseRehearsals(config),
     ...(config?.images?.removePulled && { removesPulledImages: true }),
@@ -112,12 +116,4 @@ function parseWindow(
   const problem = validateWindow(window);
   if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
   return window;
-}
-
-function resolveStateDir(path: string | undefined): string {
-  // An unset variable in a script must not fall back to the state of a production controller.
-  if (path === '') throw new UsageError('--state is empty: name a directory');
-  if (path) return resolve(path);
-  if (process.getuid?.() === 0) return '/var/lib/windlass';
-  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'windlass');
 }

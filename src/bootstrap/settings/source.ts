@@ -37,6 +37,8 @@ export function findEnclosingClone(folder: string): string {
   }
 }
 
+export const isInRepository = (folder: string): boolean => findGitDir(findEnclosingClone(folder)) !== null;
+
 /** Returns null if `path` is not a repository. */
 function findGitDir(path: string): string | null {
   const dotGit = join(path, '.git');

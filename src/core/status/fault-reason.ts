@@ -65,6 +65,7 @@ export const FAULT_REASONS = {
   COMMIT_NOT_PUSHED: 'CommitNotPushed',
   TREE_REFUSED: 'InvalidSpec',
   HELPER_IMAGE_UNAVAILABLE: 'Failed',
+  PATH_NOT_DURABLE: 'Failed',
   PATH_NOT_SHARED: 'Failed',
   FILES_FAILED: 'Failed',
   STATE_CORRUPT: 'Failed',

@@ -16,6 +16,13 @@ export async function probeStore(store: ArchiveStore): Promise<void> {
   await store.manifest(NONEXISTENT_ARCHIVE_ID).catch(ignoreCodes('ARCHIVE_MISSING'));
 }
 
+/** Throws what is known to keep a new archive out of the main store. */
+export async function probeMainStore({ archives, installation }: Dependencies): Promise<void> {
+  if (!archives) return;
+  if (archives.directory !== undefined) await installation?.assertDurable(archives.directory);
+  await probeStore(getMainStore(archives));
+}
+
 /**
  * Accepts what is at the location of a store that is gone, and makes the lost backups or copies due. Returns false, and
  * changes nothing, if the store is there. `replica` is undefined for the main store.

@@ -20,7 +20,7 @@ import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
-import { getMainStore, probeStore } from '../archive/store-presence.ts';
+import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
@@ -137,7 +137,7 @@ async function runBackup(
     openPostPhase(ctx.deps, { stack, operation: 'backup', ...(options.move && { request: options.move }) });
   }
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
-  if (ctx.deps.archives) await probeStore(getMainStore(ctx.deps.archives));
+  await probeMainStore(ctx.deps);
   if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
   const restartFaults: Fault[] = [];
   const work = (isCold = options.move !== undefined) =>

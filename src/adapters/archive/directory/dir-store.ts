@@ -55,6 +55,8 @@ const LOCK_TIMEOUT_MS = 600_000;
 export interface DirStoreOptions {
   /** The directory is created on the first write. */
   readonly directory: string;
+  /** Runs before a blob or a manifest is added, and throws to refuse it. */
+  readonly beforeAdding?: () => Promise<void>;
   readonly nowMs?: () => number;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
@@ -65,6 +67,7 @@ export class DirStore implements ArchiveStore {
   readonly #blobs: string;
   readonly #manifests: string;
   readonly #writer: WriterFolder;
+  readonly #beforeAdding: DirStoreOptions['beforeAdding'];
   readonly #nowMs: () => number;
   readonly #isInRepository: (place: ResticLocation) => Promise<boolean>;
   /**
@@ -78,6 +81,7 @@ export class DirStore implements ArchiveStore {
     this.#blobs = join(options.directory, 'blobs', 'sha256');
     this.#manifests = join(options.directory, 'manifests');
     this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#withLock(work));
+    this.#beforeAdding = options.beforeAdding;
     this.#nowMs = options.nowMs ?? Date.now;
     this.#isInRepository = options.holdsElsewhere ?? (async () => false);
   }
@@ -86,6 +90,7 @@ export class DirStore implements ArchiveStore {
 
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
+    await this.#beforeAdding?.();
     const tempPath = await this.#mapErrors('cannot create a blob in the archive store', async () => {
       await this.#beginWriting();
       return await this.#writer.createTempPath();
@@ -140,6 +145,7 @@ export class DirStore implements ArchiveStore {
 
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
     const parsed = parseSignedManifest(bytes, signature);
+    await this.#beforeAdding?.();
     await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
       await this.#beginWriting();
       await this.#withLock(async () => {

@@ -12,12 +12,13 @@ import type { StatusWriter } from '../../../ports/status-ref.ts';
 import type { Call } from '../../call.ts';
 import { checkApps } from './app-check.ts';
 import { checkBackups } from './backup-check.ts';
-import { CheckFailure, type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
+import { CheckFailure, type CheckResult, SETTINGS_CHECK, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
 import { checkRecovery } from './recovery-check.ts';
+import { checkSettings } from './settings-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -31,6 +32,9 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     }
   };
   await check('state', STATE_HELP, () => doctorChecks.state(ctx));
+  results.push(
+    ...(await checkSettings(ctx.deps).catch((error: unknown) => [toFailedCheck(SETTINGS_CHECK, error, '')])),
+  );
   results.push(...(await checkNodes(ctx, signal)));
   await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () => doctorChecks.compose(ctx));
   await check('buildx', '', () => doctorChecks.buildx(ctx, signal));

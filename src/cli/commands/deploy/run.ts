@@ -24,6 +24,7 @@ export const command: Command = {
   drains: true,
   flags: {
     once: { type: 'boolean', help: 'do one pass and exit, for cron or a systemd timer' },
+    check: { type: 'boolean', help: 'only check that the controller can start with these settings' },
     poll: { type: 'string', value: '60s', help: 'how often to fetch the source' },
     interval: { type: 'string', value: '5m', help: 'how often to resync all stacks' },
     listen: { type: 'string', value: 'HOST:PORT', help: 'serve the dashboard, API, webhook and metrics here' },
@@ -39,8 +40,22 @@ export const command: Command = {
     }
     if (flags['once'] && flags['listen'] !== undefined)
       throw new UsageError('--listen has no effect with --once: remove one of them');
+    const {
+      app,
+      pollMs,
+      intervalMs = INTERVAL_MS,
+      schedule,
+      startServer,
+      checkServer,
+      recordSettings,
+    } = await open('controller');
+    if (flags['check']) {
+      if (!flags['once']) await checkServer?.();
+      log({ level: 'info', message: 'the settings are valid' });
+      return EXIT.done;
+    }
     keepHeapSmall();
-    const { app, pollMs, intervalMs = INTERVAL_MS, schedule, startServer } = await open();
+    await recordSettings?.();
     if (flags['once']) return reportPass(await app.system.runControllerOnce({ ...call, onItem: log }), log);
     // A schedule replaces the default polling, which would otherwise deploy every commit before its time.
     const isPolling = schedule === undefined || pollMs !== undefined || flags['poll'] !== undefined;

@@ -28,14 +28,15 @@ export const exportVault: Command = {
     },
     out: { type: 'string', value: 'FILE', help: 'the file to create; default: stdout' },
   },
-  async run({ io, json, flags, openApp }) {
+  async run({ io, json, flags, openApp, call }) {
     const recipients = readRecipients(flags);
     if (recipients.length === 0)
       throw new UsageError(
         '--recipient is missing\n  help     pass --recipient age1…; run `windlass vault key` on another controller to print its recipient',
       );
     const file = textFlag(flags, 'out');
-    const { sealed, secrets: count } = await (await openApp('state')).vault.export({ recipients });
+    const app = await openApp('state');
+    const { sealed, secrets: count } = await app.vault.export({ recipients });
     if (file !== undefined)
       try {
         await writeFile(file, sealed, { mode: 0o600, flag: 'wx' });
@@ -43,6 +44,7 @@ export const exportVault: Command = {
         const { code } = error as NodeJS.ErrnoException;
         throw new UsageError(`cannot write ${file}: ${code === 'EEXIST' ? 'the file already exists' : code}`);
       }
+    if (file !== undefined) await app.system.warnIfVolatile(file, call);
     if (json)
       io.printUnredacted(JSON.stringify({ secrets: count, recipients, ...(file ? { file } : { sealed }) }, null, 2));
     else if (file === undefined) io.printUnredacted(sealed.trimEnd());

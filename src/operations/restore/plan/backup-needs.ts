@@ -7,7 +7,7 @@ import { isForRestic } from '../../../core/spec/backup-selection.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { Payloads } from '../../../ports/payloads.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
-import { getMainStore, probeStore } from '../../archive/store-presence.ts';
+import { probeMainStore } from '../../archive/store-presence.ts';
 import type { BackupSource } from '../../backup/capture/data-location.ts';
 import { type NextBackupOptions, planNextBackup } from '../../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../context.ts';
@@ -43,7 +43,7 @@ export async function checkBackup(
   const noWayFault = (obstacle: string) =>
     new Fault('PAYLOAD_NO_WAY', `cannot take ${subject}${skipping}: ${obstacle}`);
   const { archives, payloads } = requireArchiveTools(ctx.deps);
-  await probeStore(getMainStore(archives));
+  await probeMainStore(ctx.deps);
   if (archives.directory !== undefined && (await ctx.deps.sharesFileSystem())) {
     // This process writes the store's files itself, so no helper container can stand in.
     const file = { kind: 'file', path: `${archives.directory}/lock`, within: archives.directory } as const;

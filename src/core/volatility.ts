@@ -1,0 +1,38 @@
+// Decides from the kernel's mount table whether files at a path outlast a container and a reboot.
+import { isWithin } from './paths.ts';
+
+export interface Volatility {
+  /** The end of a sentence about the path. */
+  readonly problem: string;
+  /** False for a memory disk that the host's owner has mounted there on purpose. */
+  readonly isRefused: boolean;
+}
+
+const MEMORY_TYPES = ['tmpfs', 'ramfs', 'devtmpfs'];
+const SYSTEM_MOUNT = /^\/(?:tmp|var\/tmp|dev|dev\/shm|run|run\/lock|run\/user\/\d+)?$/;
+const ANONYMOUS_VOLUME = /\/volumes\/[0-9a-f]{64}\/_data$/;
+
+/** `path` has no links, and `table` is the text of /proc/self/mountinfo. */
+export function judgeVolatility(path: string, table: string, hasContainerMark: boolean): Volatility | null {
+  const mounts = table.split('\n').flatMap((line) => {
+    const [, root = '', point, type = ''] = /^\S+ \S+ \S+ (\S+) (\S+) .*? - (\S+)/.exec(line) ?? [];
+    return point === undefined ? [] : { root, type, point: unescapeField(point) };
+  });
+  const mount = mounts
+    .toSorted((a, b) => a.point.length - b.point.length)
+    .findLast(({ point }) => point === '/' || isWithin(path, point));
+  if (mount === undefined) return null;
+  // A machine that was made from an image keeps the mark, but no engine mounts this file there.
+  const isContainer = hasContainerMark && mounts.some(({ point }) => point === '/etc/hosts');
+  if (MEMORY_TYPES.includes(mount.type))
+    return {
+      problem: `is in memory (${mount.type} at ${mount.point}), so it would vanish with the next restart`,
+      isRefused: isContainer || SYSTEM_MOUNT.test(mount.point),
+    };
+  if (isContainer && (mount.point === '/' || ANONYMOUS_VOLUME.test(mount.root)))
+    return { problem: 'is not mounted from the host, so it would vanish with this container', isRefused: true };
+  return null;
+}
+
+const unescapeField = (field: string): string =>
+  field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
