@@ -40,16 +40,18 @@ async function main(): Promise<number> {
   let drains = false;
   let checksPaths = false;
   let isController = false;
+  let isSignalled = false;
   const forceShutdown = (): void => {
     setTimeout(() => exit(1), GRACE_MS).unref();
     abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   };
   const onSignal = (): void => {
     if (abort.signal.aborted) exit(1);
-    if (drains && !stop.signal.aborted)
+    if (drains && !isSignalled)
       io.log('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
     else if (drains) io.log('exiting now; run the same command again to continue');
-    const isSecond = stop.signal.aborted;
+    const isSecond = isSignalled;
+    isSignalled = true;
     stop.abort(new Fault('CANCELLED', 'stopped'));
     if (isSecond || !drains) forceShutdown();
   };
@@ -76,6 +78,8 @@ async function main(): Promise<number> {
     onCommand: (command) => {
       drains = command.drains ?? false;
       isController = command.path[0] === 'run';
+      // The unit reloads with this signal. It never forces the shutdown, however often it comes.
+      if (isController) process.on('SIGHUP', () => stop.abort(new Fault('CANCELLED', 'stopped')));
       // The commands that drain are those that change containers.
       checksPaths = drains || command.path[0] === 'doctor';
     },
