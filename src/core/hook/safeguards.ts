@@ -8,12 +8,15 @@ export interface Safeguards {
   readonly rehearsal: { readonly timeoutMs: number | null; readonly onFailure: 'abort' | 'continue' } | null;
   /** False too if a `backup` action takes the backup. */
   readonly takesBackup: boolean;
+  /** Set if only a failed rehearsal holds the update. */
+  readonly acceptsInconclusive?: true;
 }
 
 export const NO_SAFEGUARDS: Safeguards = { rehearsal: null, takesBackup: false };
 
 /** Returns undefined if the stack has none. */
-export function findSafeguards({ hooks, safeUpdates }: LoadedStack, hasBackups: () => boolean): Safeguards | undefined {
+export function findSafeguards(stack: LoadedStack, hasBackups: () => boolean): Safeguards | undefined {
+  const { hooks, safeUpdates, acceptsInconclusive } = stack;
   const actions = (hooks['pre_update'] ?? []) as readonly Action[];
   // The stack's actions follow the app's, and its settings win.
   const declared = actions.findLast((action) => 'rehearse' in action);
@@ -25,5 +28,7 @@ export function findSafeguards({ hooks, safeUpdates }: LoadedStack, hasBackups: 
       onFailure: declared?.on_failure ?? 'abort',
     },
     takesBackup: isSafe && !actions.some((action) => 'backup' in action),
+    // A default of the fleet does not weaken a gate that the stack declares.
+    ...(acceptsInconclusive && (!declared || safeUpdates === 'always') && { acceptsInconclusive }),
   };
 }

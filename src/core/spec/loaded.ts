@@ -107,6 +107,8 @@ export interface LoadedStack {
   readonly onDataLeft: 'refuse' | 'warn' | 'allow';
   /** Whether updates are rehearsed and backed up first. A default of the fleet gives `with-backups`. */
   readonly safeUpdates?: 'always' | 'with-backups';
+  /** Set by `safeUpdates: when-possible`. */
+  readonly acceptsInconclusive?: true;
   /** How long a deliberately stopped or paused container is left alone. */
   readonly healStoppedAfterMs: number;
   /** How often the controller runs a failing one-shot service or pre phase per revision. */

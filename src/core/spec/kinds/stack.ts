@@ -56,9 +56,9 @@ export const stackSettingFields = {
     oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`', default: 'warn' }),
   ),
   safeUpdates: Type.Optional(
-    Type.Boolean({
+    Type.Union([Type.Boolean(), Type.Literal('when-possible')], {
       description:
-        'true or false: whether to rehearse each update, and to back up before it; as a default, it applies to the stacks that have backups',
+        'true, false or `when-possible`: whether to rehearse each update, and to back up before it; `when-possible` goes on after an inconclusive rehearsal; as a default, it applies to the stacks that have backups',
       default: false,
     }),
   ),

@@ -31,6 +31,7 @@ export type StackSettings = Pick<
   | 'onFailure'
   | 'onDataLeft'
   | 'safeUpdates'
+  | 'acceptsInconclusive'
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
   | 'imageSchedule'
@@ -67,6 +68,7 @@ export function resolveSettings(
     ...(setting('safeUpdates')
       ? { safeUpdates: doc?.safeUpdates ? ('always' as const) : ('with-backups' as const) }
       : {}),
+    ...(setting('safeUpdates') === 'when-possible' && { acceptsInconclusive: true as const }),
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
     ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),

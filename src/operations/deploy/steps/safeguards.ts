@@ -31,7 +31,7 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
     applicable: async (ctx, { payload }) => (await loadDue(run, ctx, payload.stack)).rehearsal !== null,
     check: (ctx, { payload }) => ctx.cache.get(rehearsedKey.at(payload.stack)) === true,
     async execute(ctx, { payload }) {
-      const { evaluated, rehearsal } = await loadDue(run, ctx, payload.stack);
+      const { evaluated, rehearsal, acceptsInconclusive } = await loadDue(run, ctx, payload.stack);
       if (!run.ctx.rehearseUpdate) throw new Error('this context cannot rehearse an update');
       const result = await run.ctx.rehearseUpdate(evaluated, {
         // It changes nothing that must be finished, and may take an hour.
@@ -42,7 +42,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
         reusesFailure: run.getNewest !== undefined,
       });
       const fault = judge(result, evaluated);
-      if (fault && rehearsal?.onFailure !== 'continue') throw fault;
+      const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && result.outcome === 'inconclusive');
+      if (fault && !goesOn) throw fault;
       ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizeRehearsal(result)}`);
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
