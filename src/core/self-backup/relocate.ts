@@ -1,7 +1,7 @@
 // Maps the paths of a lost installation to those of its successor, and rewrites its settings to match.
 import { dirname, join, resolve } from 'node:path';
-import { parseDocument } from 'yaml';
 import { isWithin } from '../paths.ts';
+import { editYaml, type YamlEdit } from '../spec/edit-yaml.ts';
 import type { Controller } from '../spec/kinds/controller.ts';
 import type { Layout, SavedFiles, SavedSetup, Variables } from './contents.ts';
 import { listNamedPaths } from './named-paths.ts';
@@ -58,21 +58,20 @@ export function relocateSetup(setup: SavedSetup, config: Controller, layout: New
   const moves = [...places, [setup.settingsPath && dirname(setup.settingsPath), dirname(layout.settingsPath)] as const];
   const moveFile = (path: string): string => movePath(path, moves);
 
-  const edits = listNamedPaths(config).flatMap(({ keys, path, kind }): [readonly unknown[], unknown][] => {
+  const edits = listNamedPaths(config).flatMap(({ keys, path, kind }): YamlEdit[] => {
     const moved = movePath(resolve(setup.workDir, path), kind === 'place' ? places : moves);
     // A flag may have overridden the setting.
     const wanted = keys.join() === 'state' ? layout.stateDir : moved;
-    return wanted === resolve(layout.workDir, path) ? [] : [[keys, wanted]];
+    return wanted === resolve(layout.workDir, path) ? [] : [{ path: keys, value: wanted }];
   });
-  if (config.state === undefined && layout.stateDir !== SERVICE_STATE_DIR) edits.push([['state'], layout.stateDir]);
+  if (config.state === undefined && layout.stateDir !== SERVICE_STATE_DIR)
+    edits.push({ path: ['state'], value: layout.stateDir });
   if (config.sources === undefined && setup.source !== null) {
     const { url, ref } = setup.source;
-    edits.push([['sources'], [ref === '' ? { url } : { url, ref }]]);
+    edits.push({ path: ['sources'], value: [ref === '' ? { url } : { url, ref }] });
   }
-  const document = parseDocument(setup.settingsText);
-  for (const [keys, value] of edits) document.setIn(keys, value);
   return {
-    settingsText: edits.length === 0 ? setup.settingsText : document.toString({ lineWidth: 0 }),
+    settingsText: editYaml('windlass.yaml', setup.settingsText, edits),
     files: setup.files.map((file) => ({ ...file, path: moveFile(file.path) })),
     folders: Object.fromEntries(Object.entries(setup.folders).map(([path, folder]) => [moveFile(path), folder])),
     omitted: setup.omitted

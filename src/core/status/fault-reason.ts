@@ -124,6 +124,7 @@ export const FAULT_REASONS = {
   WRITER_UNREACHABLE: 'Failed',
   VOLUME_AMBIGUOUS: 'Failed',
   SIGNING_FAILED: 'Failed',
+  EDIT_REFUSED: 'Failed',
   CLONE_REFUSED: 'Failed',
   REMOTE_FAILED: 'Failed',
   STATUS_UNKNOWN: 'Failed',
