@@ -134,6 +134,8 @@ export interface Disk {
   readonly freeBytes: number;
   /** Where the file system is mounted above `path`, if that is known. */
   readonly mountPoint?: string | undefined;
+  /** Its type, such as `ext4` or `nfs4`, if that is known. */
+  readonly fileSystem?: string | undefined;
 }
 
 /** The owners that a process without root can give to a file. */

@@ -51,3 +51,10 @@ export const parseMountPoints = (table: string): readonly string[] =>
 /** Returns the innermost of the mount points that holds a real path. */
 export const findMountPoint = (mountPoints: readonly string[], path: string): string | undefined =>
   mountPoints.toSorted((a, b) => b.length - a.length).find((mountPoint) => isWithin(path, mountPoint));
+
+/** Returns the type of the file system that holds a real path. Of two mounts at one point, the later one is on top. */
+export function findFileSystem(table: string, path: string): string | undefined {
+  const mountPoints = parseMountPoints(table);
+  const line = table.split('\n')[mountPoints.lastIndexOf(findMountPoint(mountPoints, path) || '/')];
+  return / - (\S+)/.exec(line ?? '')?.[1];
+}

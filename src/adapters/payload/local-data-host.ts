@@ -21,7 +21,7 @@ import type { ApiClient } from '../docker/api/client.ts';
 import { nullIfAbsent } from '../files/errno.ts';
 import { syncFolder } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
-import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
+import { type DataHost, findFileSystem, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
 import { findEngineDataRoot } from './engine-data-root.ts';
 
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
@@ -59,7 +59,8 @@ export function openLocalDataHost(
         () => null,
         (error: unknown) => (getErrorCode(error) === 'EROFS' ? 'read-only' : isDenied(error) ? 'denied' : null),
       ),
-    listMountPoints: async (path) => (await readMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
+    listMountPoints: async (path) =>
+      parseMountPoints(await readMountTable()).filter((mountPoint) => isWithin(mountPoint, path)),
     reachesVolumes: async () => mayTouchVolumes && (await findEngineDataRoot(client, signal)) !== null,
     async findDisk(location) {
       if (location !== 'volumes') return await inspectDisk(location.folder);
@@ -96,9 +97,9 @@ export function openLocalDataHost(
 }
 
 /** A system without /proc reports none. */
-const readMountPoints = (): Promise<readonly string[]> =>
-  readFile('/proc/self/mountinfo', 'utf8').then(parseMountPoints, (error: unknown) =>
-    getErrorCode(error) === 'ENOENT' ? [] : Promise.reject(error),
+const readMountTable = (): Promise<string> =>
+  readFile('/proc/self/mountinfo', 'utf8').catch((error: unknown) =>
+    getErrorCode(error) === 'ENOENT' ? '' : Promise.reject(error),
   );
 
 function toPathFacts(stats: Stats): PathFacts {
@@ -112,8 +113,9 @@ async function inspectDisk(folder: string): Promise<Disk | null> {
     try {
       const { dev } = await stat(path);
       const { bavail, bsize } = await statfs(path);
-      const mountPoint = findMountPoint(await readMountPoints(), await realpath(path));
-      return { id: String(dev), path, freeBytes: bavail * bsize, mountPoint };
+      const [table, real] = [await readMountTable(), await realpath(path)];
+      const mountPoint = table === '' ? undefined : findMountPoint(parseMountPoints(table), real);
+      return { id: String(dev), path, freeBytes: bavail * bsize, mountPoint, fileSystem: findFileSystem(table, real) };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) return null;
     }

@@ -6,7 +6,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { HelperResult } from '../docker/helper/helper-containers.ts';
 import { NODE_ROOT } from '../files/remote/read-session.ts';
-import { type DataHost, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
+import { type DataHost, findFileSystem, findMountPoint, type PathFacts, parseMountPoints } from './data-host.ts';
 import type { NodeRootSession } from './node-root-session.ts';
 import { isNoSpaceMessage } from './tar-command.ts';
 
@@ -35,7 +35,7 @@ const splitPath = (path: string): string[] => path.split('/').filter((name) => n
  */
 export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, signal: AbortSignal): DataHost {
   const knownEntries = new Map<string, Entry | null>();
-  let knownMountPoints: Promise<readonly string[]> | undefined;
+  let knownMountTable: Promise<string> | undefined;
   const tryRun = (...command: readonly string[]): Promise<HelperResult> => session.run(command, signal);
 
   async function run(...command: readonly string[]): Promise<string> {
@@ -109,14 +109,18 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
   const toHelperPath = async (path: string, followsOwnLink = false): Promise<string> =>
     NODE_ROOT + (await resolve(path, followsOwnLink)).path;
 
-  async function readMountPoints(): Promise<readonly string[]> {
+  async function readMountTable(): Promise<string> {
     // The second file proves that the first one arrived whole.
     const table = await run('cat', '/proc/self/mountinfo', '/proc/self/comm');
     if (!table.endsWith('\ncat\n')) throw createTruncationFault('cat');
-    return parseMountPoints(table).flatMap((path) => (isWithin(path, NODE_ROOT) ? path.slice(NODE_ROOT.length) : []));
+    return table;
   }
 
-  const getMountPoints = (): Promise<readonly string[]> => (knownMountPoints ??= readMountPoints());
+  const getMountTable = (): Promise<string> => (knownMountTable ??= readMountTable());
+  const getMountPoints = async (): Promise<readonly string[]> =>
+    parseMountPoints(await getMountTable()).flatMap((path) =>
+      isWithin(path, NODE_ROOT) ? path.slice(NODE_ROOT.length) : [],
+    );
 
   /** Returns null if bind mounts cannot reach the engine's data root, as in some virtual machines. */
   const findVolumesFolder = (): Promise<string | null> => session.remember('volumes', readVolumesFolder);
@@ -135,7 +139,8 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       const [, blocks, size] = /^(\d+) (\d+)\n$/.exec(await run('stat', '-f', '-c', '%a %S', NODE_ROOT + real)) ?? [];
       if (size === undefined) throw createTruncationFault('stat');
       const mountPoint = findMountPoint(await getMountPoints(), real);
-      return { id: entry.device, path, freeBytes: Number(blocks) * Number(size), mountPoint };
+      const fileSystem = findFileSystem(await getMountTable(), NODE_ROOT + real);
+      return { id: entry.device, path, freeBytes: Number(blocks) * Number(size), mountPoint, fileSystem };
     }
     return null;
   }
