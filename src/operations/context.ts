@@ -105,6 +105,13 @@ export class OperationContext {
     return new OperationContext({ ...this.deps, ...ports }, shared);
   }
 
+  /** Returns a context in which further host folders are allowed. It is only for planning with proposed settings. */
+  withHostRoots(roots: readonly string[]): OperationContext {
+    if (roots.length === 0) return this;
+    const settings = { ...this.deps.settings, hostRoots: [...(this.deps.settings.hostRoots ?? []), ...roots] };
+    return new OperationContext({ ...this.deps, settings }, { ...this.#shared, contexts: new Map() });
+  }
+
   /** The context of this node whose payloads act on the node itself. */
   get unrouted(): OperationContext {
     return this.#shared.unrouted?.forNode(this.node.name) ?? this;

@@ -76,6 +76,8 @@ export interface LoadedStack {
   /** The stack's ID: `NAME` on the local node, and `NAME@NODE` on any other. */
   readonly name: string;
   readonly place: Place;
+  /** The folder that was discovered, if the stack has no document and `COMPOSE_FILE` selects a file in another one. */
+  readonly folder?: string;
   readonly layout: Layout;
   /** The entries to write to the project folder, with paths relative to the repository root. */
   readonly files: readonly TreeEntry[];

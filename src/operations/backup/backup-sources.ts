@@ -16,6 +16,8 @@ import { listWriters } from './capture/live-mounts.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
 import type { Dumps } from './dump-databases.ts';
 
+type OfService = { readonly service: string };
+
 /** Selects the sources that are backed up to the restic repository. */
 export const selectResticSources = (
   settings: BackupConfig,
@@ -32,7 +34,10 @@ export function chooseQuiesceModes(
   { quiesce }: BackupConfig,
   captured: readonly BackupSource[],
   applied: Applied | null,
-  { dumped, skipped }: Dumps,
+  {
+    dumped,
+    skipped,
+  }: { readonly dumped: readonly { readonly database: OfService }[]; readonly skipped: readonly OfService[] },
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((source) => source.services));
   // A failed deploy may have left writers that the deployed revision does not declare.

@@ -353,7 +353,7 @@ const Archives = Type.Object(
     restic: Type.Optional(Restic),
     hostRoots: Type.Optional(
       Type.Array(HostPath, {
-        maxItems: 100,
+        maxItems: 2_000,
         description: 'the host folders at or below which the `backup.hostPaths` of a stack may be read and restored',
       }),
     ),

@@ -4,7 +4,7 @@ import type { Diagnostic } from '../diagnostic.ts';
 import type { Job } from '../kinds/job.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
-import { basename, join } from '../repository-path.ts';
+import { basename, dirname, join } from '../repository-path.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { checkHookActions, checkJobName, unknownServiceDiagnostic } from '../validate/check-hooks.ts';
 import type { Project } from './compose/project.ts';
@@ -22,7 +22,7 @@ export function buildComposeStack(
   project: Project,
   settings: StackSettings,
 ): Candidate {
-  const { name, projectName, node, place, document } = declaration;
+  const { name, projectName, node, place, document, folder } = declaration;
   const { layout } = project;
   const diagnostics = [...declaration.diagnostics, ...project.diagnostics];
   if (!STACK_NAME.test(projectName)) {
@@ -70,6 +70,7 @@ export function buildComposeStack(
   const stack: LoadedStack = {
     name,
     place,
+    ...(!document && folder !== null && folder !== dirname(place.file) ? { folder } : {}),
     layout,
     files: project.entries,
     ...(project.unusable.length > 0 ? { unusable: project.unusable } : {}),

@@ -59,7 +59,7 @@ export async function planCapture(
   const isSwarmFile = ({ kind, source }: LiveMount): boolean =>
     desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
   const mounts = listLiveMounts(model, containers).filter((mount) => !isSwarmFile(mount));
-  const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
+  const optOuts = (settings.volumes ?? (await resolveBackupSettings(ctx, subject.stack)).volumes)?.exclude ?? [];
   const skipsMissing =
     purpose === 'safety' ||
     ctx.deps.store.applied(subject.stack.name) === null ||
@@ -147,24 +147,35 @@ export interface NextBackupOptions {
   readonly purpose: 'backup' | 'safety';
   readonly isCold?: boolean;
   readonly skipped?: readonly string[] | undefined;
+  /** Takes the place of the settings in git. */
+  readonly proposed?: BackupConfig;
+}
+
+export interface NextBackup {
+  readonly capture: CapturePlan;
+  readonly settings: BackupConfig;
+  readonly payloads: Payloads | null;
+  readonly subject: HookSubject;
+  /** Its ports reach the data, on whichever Swarm node that is. */
+  readonly dataCtx: OperationContext;
 }
 
 /** Plans a backup without starting it. `payloads` reaches its sources. Throws NOT_FOUND if the stack is not deployed. */
 export async function planNextBackup(
   parent: OperationContext,
   stack: string,
-  { purpose, isCold, skipped }: NextBackupOptions,
+  { purpose, isCold, skipped, proposed }: NextBackupOptions,
   signal: AbortSignal,
-): Promise<{ readonly capture: CapturePlan; readonly settings: BackupConfig; readonly payloads: Payloads | null }> {
+): Promise<NextBackup> {
   const ctx = parent.forStack(stack);
   const applied = findInInventory(ctx.deps, stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot list the mounts of stack ${stack}: it is not deployed`);
   const subject = await loadDeployedSubject(ctx, applied, signal);
   const { desired } = subject.resolved;
   const dataCtx = desired.swarm ? (await openSwarmBackup(ctx, desired, signal)).ctx : ctx;
-  const settings = await resolveBackupSettings(ctx, subject.stack, isCold);
+  const settings = proposed ? { volumes: {}, ...proposed } : await resolveBackupSettings(ctx, subject.stack, isCold);
   const capture = await planCapture(dataCtx, subject, settings, purpose, signal, skipped);
-  return { capture, settings, payloads: dataCtx.deps.payloads ?? null };
+  return { capture, settings, payloads: dataCtx.deps.payloads ?? null, subject, dataCtx };
 }
 
 /** Classifies the writable mounts as the next backup would, and any mount whose data that backup could not read. */
