@@ -1,6 +1,8 @@
 // Decides whether a request may proceed: by its token or session, its origin and its rate.
+
 import type { IncomingMessage } from 'node:http';
 import type { MiddlewareHandler } from 'hono';
+import { type AccessRole, coversStack, hasRole } from '../core/sign-in/permission.ts';
 import type { ClientAddresses } from './client-address.ts';
 import type { Connections } from './connections.ts';
 import type { Caller, RequestContext, ServerEnv } from './context.ts';
@@ -41,7 +43,7 @@ export function isCaller(
   }
 }
 
-/** Sets `caller`. Every method besides GET and HEAD is an action, so that no route can forget to check the role. */
+/** Sets `caller`. Every method besides GET and HEAD is an action, which a reader is refused whatever the route. */
 export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
   const { tokens, limits, connections, addresses, failures, settings } = access;
   const limiter = new RateLimiter(limits.tokenRate);
@@ -59,7 +61,7 @@ export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
     if (!['GET', 'HEAD'].includes(request.req.method)) {
       // A browser adds the cookie by itself, so only a bearer token shows that the caller meant the request.
       refuseCrossSite(request, settings.publicUrl, { needsOrigin: tokens.find(authorization) === null });
-      if (caller.role !== 'operator')
+      if (caller.role === 'read-only')
         throw caller.isPerson
           ? new HttpError('FORBIDDEN', `${caller.name} may only read`, 'ask for a place in api.oidc.operator')
           : new HttpError('FORBIDDEN', `the token ${caller.name} may only read`, 'use an operator token');
@@ -75,6 +77,20 @@ export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
       void ended.then(() => inProgress--);
     }
   };
+}
+
+/** `stacks` are the IDs that the action changes. Without any, it counts as one on the whole fleet. */
+export function requirePermission(caller: Caller, role: AccessRole, stacks: readonly string[]): void {
+  const who = caller.isPerson ? caller.name : `the token ${caller.name}`;
+  if (!hasRole(caller, role))
+    throw new HttpError('FORBIDDEN', `${who} may only read and reconcile`, 'use an operator token');
+  for (const stack of stacks.length > 0 ? stacks : [null])
+    if (!coversStack(caller, stack))
+      throw new HttpError(
+        'FORBIDDEN',
+        `${who} may act only on ${caller.stacks?.join(', ')}, not on ${stack ?? 'the whole fleet'}`,
+        `name one of those stacks, or ask for a change to \`stacks\` in ${caller.isPerson ? 'api.oidc' : 'api.tokens'}`,
+      );
 }
 
 /** With `needsOrigin`, it also refuses a request that does not say where it comes from. */

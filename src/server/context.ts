@@ -3,16 +3,15 @@ import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context, Hono } from 'hono';
 import type { App } from '../app/app.ts';
-import type { Role } from '../core/sign-in/roles.ts';
+import type { AccessRole, Permission } from '../core/sign-in/permission.ts';
 import type { Log } from '../core/status/log-entry.ts';
 
-export type { Role };
+export type { AccessRole };
 
 /** Who made a request. */
-export interface Caller {
+export interface Caller extends Permission {
   /** A token's name, or the address of a person who signed in. Record it with each action. */
   readonly name: string;
-  readonly role: Role;
   /** Absent for a token, also if a browser has signed in with it. */
   readonly isPerson?: true;
 }

@@ -1,5 +1,5 @@
 // The settings from which the server is started.
-import type { RoleMembers } from '../core/sign-in/roles.ts';
+import type { Members } from '../core/sign-in/roles.ts';
 import type { ListenAddress } from '../core/spec/listen-address.ts';
 import type { Caller } from './context.ts';
 
@@ -27,7 +27,7 @@ export interface OidcSettings {
   readonly caFile?: string;
   readonly scopes?: readonly string[];
   readonly groupsClaim: string;
-  readonly members: RoleMembers;
+  readonly members: readonly Members[];
   /** `publicUrl` without a final slash. */
   readonly baseUrl: string;
 }

@@ -1,5 +1,7 @@
 // Identifies a caller by their token.
+
 import { createHmac, hash, timingSafeEqual } from 'node:crypto';
+import { hasRole } from '../core/sign-in/permission.ts';
 import type { Caller } from './context.ts';
 import { HttpError } from './errors.ts';
 import { createSecretReader, type SecretPorts, type SecretReader } from './secret-reader.ts';
@@ -14,12 +16,26 @@ export const readBearerToken = (authorization: string | undefined): string | und
 export const createProof = (cookie: string, token: string): string =>
   createHmac('sha256', cookie).update(token).digest('hex');
 
+/** A value that several tokens share may do no more than each of them. */
+function selectNarrowest(callers: readonly Caller[]): Caller | null {
+  const isWithin = ({ role, stacks }: Caller, other: Caller): boolean =>
+    hasRole(other, role) && (!other.stacks || (stacks?.every((pattern) => other.stacks?.includes(pattern)) ?? false));
+  const [first] = callers;
+  if (!first) return null;
+  return (
+    callers.find((caller) => callers.every((other) => isWithin(caller, other))) ?? {
+      name: first.name,
+      role: 'read-only',
+    }
+  );
+}
+
 export class Tokens {
   readonly #tokens: readonly { readonly caller: Caller; readonly secret: SecretReader }[];
 
   constructor(tokens: readonly TokenSettings[], ports: SecretPorts) {
-    this.#tokens = tokens.map(({ name, role, source }) => ({
-      caller: { name, role },
+    this.#tokens = tokens.map(({ source, ...caller }) => ({
+      caller,
       secret: createSecretReader(source, 'token', ports),
     }));
   }
@@ -44,7 +60,6 @@ export class Tokens {
     return this.#match(proof, (value) => createProof(cookie, value));
   }
 
-  /** A value that several tokens share gets the lesser role. */
   #match(presented: string, transform: (value: string) => string): Caller | null {
     // Comparing digests of all tokens hides their length and which of them matched.
     const digest = hash('sha256', presented, 'buffer');
@@ -53,7 +68,7 @@ export class Tokens {
         .list()
         .flatMap((value) => (timingSafeEqual(digest, hash('sha256', transform(value), 'buffer')) ? caller : [])),
     );
-    return matches.find(({ role }) => role === 'read-only') ?? matches[0] ?? null;
+    return selectNarrowest(matches);
   }
 
   /** Returns the 401 for a request that has no caller. */

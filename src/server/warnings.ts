@@ -19,7 +19,7 @@ export function listWarnings({ tls, tokens, oidc }: ServerSettings, address: Lis
     warnings.push(
       'api.oidc.issuer is plain HTTP beyond loopback, so a sign-in can be forged on the network; use HTTPS',
     );
-  if (Object.values(oidc.members).every(({ groups, emails }) => groups.length + emails.length === 0))
+  if (oidc.members.every(({ groups, emails }) => groups.length + emails.length === 0))
     warnings.push('api.oidc lets nobody in; list groups or emails under `operator` or `readOnly`');
   return warnings;
 }

@@ -81,6 +81,10 @@ afterEach(async () => {
   sim.dispose();
 });
 
+it('refuses `stacks` on a token that may only read, because reading is not limited', () => {
+  expect(() => parseApi({ tokens: [{ name: 'ci', file: 'ci', stacks: ['shop'] }] }, '0')).toThrow(UsageError);
+});
+
 describe('a session from a token', () => {
   const OPERATOR = { name: 'operator', role: 'operator' };
 
@@ -205,6 +209,27 @@ describe('OpenID Connect', () => {
     expect(await signInAs(answer)).toBe(`${PUBLIC_URL}/${role ? '' : '?signIn=no-role'}#/`);
     expect(await getCaller()).toEqual(role && { name, role, isPerson: true });
     expect(listFailures()).toHaveLength(role ? 0 : 1);
+  });
+
+  it.each([
+    [['web'], { stacks: ['web-*'] }],
+    [['staff', 'web', 'data'], { stacks: ['web-*', 'db'] }],
+    [['web', 'ops'], {}],
+  ])('gives a member of %j the stacks of all their teams', async (groups, limit) => {
+    const teams = [
+      { groups: ['web'], stacks: ['web-*'] },
+      { groups: ['data'], stacks: ['db'] },
+    ];
+    await startWith({ ...ROLES, teams });
+    await signInAs({ claims: { groups } });
+    expect(await getCaller()).toEqual({ name: 'user:7', role: 'operator', isPerson: true, ...limit });
+  });
+
+  it('applies a new limit to a session that has begun', async () => {
+    await startWith();
+    await signInAs({ claims: ANNA });
+    await startWith({ operator: { ...ROLES.operator, stacks: ['wiki'] } });
+    expect((await browse('/api/v1/stacks/shop/resume', { method: 'POST', headers: SAME_ORIGIN })).status).toBe(403);
   });
 
   it.each([

@@ -1,6 +1,8 @@
 // The hooks through which pages read data and run actions.
+
 import { QueryClient, type UseQueryResult, useMutation, useQuery } from '@tanstack/react-query';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
+import { type AccessRole, coversStack, hasRole } from '../../../src/core/sign-in/permission.ts';
 import type { Session } from '../../../src/server/api/results.ts';
 import { ApiError, getJson, type Params, postJson } from './client.ts';
 import { setControllerTime } from './clock.ts';
@@ -65,7 +67,11 @@ export function useSession(): UseQueryResult<Session> {
   });
 }
 
-export const useIsOperator = (): boolean => useSession().data?.role === 'operator';
+/** `stack` is null for an action on the whole fleet. */
+export function useMayAct(stack: string | null, role: AccessRole = 'operator'): boolean {
+  const session = useSession().data;
+  return session !== undefined && hasRole(session, role) && coversStack(session, stack);
+}
 
 /** Posts to a route, and then reloads the live data on the page. `mutate` takes the JSON body. */
 export function useAction<T = unknown>(path: string) {

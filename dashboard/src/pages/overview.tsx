@@ -4,7 +4,7 @@ import { Layers, RefreshCw, SearchX } from 'lucide-react';
 import { useEffect, useMemo } from 'react';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
-import { useAction, useApi, useIsOperator, useStacks } from '../api/queries.ts';
+import { useAction, useApi, useMayAct, useStacks } from '../api/queries.ts';
 import { Banner } from '../components/banner.tsx';
 import { EventList } from '../components/event-list.tsx';
 import { Page, Panel } from '../components/page.tsx';
@@ -26,7 +26,7 @@ export default function OverviewPage() {
     const timer = isSuccess ? setTimeout(reset, CONFIRMATION_MS) : undefined;
     return () => clearTimeout(timer);
   }, [isSuccess, reset]);
-  const actions = useIsOperator() && (
+  const actions = useMayAct(null, 'reconciler') && (
     <Button variant="default" leftSection={<RefreshCw size={15} />} loading={isPending} onClick={() => mutate({})}>
       Reconcile all
     </Button>

@@ -41,10 +41,19 @@ export function parseApi(api: Controller['api'] = {}, listenFlag: string | undef
   const tokens: TokenSettings[] = [];
   if (operator) tokens.push({ name: 'operator', role: 'operator', source: operator });
   if (readOnly) tokens.push({ name: 'read-only', role: 'read-only', source: readOnly });
-  for (const [index, { name, role = 'read-only', file }] of (api.tokens ?? []).entries()) {
+  for (const [index, { name, role = 'read-only', stacks, file }] of (api.tokens ?? []).entries()) {
     if (tokens.some((token) => token.name === name))
       throw new UsageError(`windlass.yaml: api.tokens[${index}]: another token is named ${name}; choose another name`);
-    tokens.push({ name, role, source: { setting: `api.tokens[${index}].file`, file: resolve(file) } });
+    if (stacks && role === 'read-only')
+      throw new UsageError(
+        `windlass.yaml: api.tokens[${index}].stacks limits only actions, and the token ${name} may only read; set \`role\` to reconciler or operator, or remove \`stacks\``,
+      );
+    tokens.push({
+      name,
+      role,
+      ...(stacks && { stacks }),
+      source: { setting: `api.tokens[${index}].file`, file: resolve(file) },
+    });
   }
   return {
     listen,
@@ -74,7 +83,10 @@ function parseOidc(oidc: NonNullable<Api['oidc']>, publicUrl: string | undefined
     ...(caFile !== undefined && { caFile: resolve(caFile) }),
     ...(scopes && { scopes }),
     groupsClaim,
-    members: { operator: { ...nobody, ...operator }, 'read-only': { ...nobody, ...readOnly } },
+    members: [
+      ...[operator, ...(oidc.teams ?? [])].map((listed) => ({ ...nobody, ...listed, role: 'operator' as const })),
+      { ...nobody, ...readOnly, role: 'read-only' },
+    ],
     baseUrl: base.href.replace(/\/+$/, ''),
   };
 }

@@ -1,7 +1,5 @@
 // Compares findings with the known problems, and decides which receiver gets which message.
-import { matchGlobs } from '../spec/glob.ts';
-import { LOCAL_NODE } from '../state/placement.ts';
-import { getProjectName } from '../state/stack-id.ts';
+import { matchesStack } from '../state/stack-address.ts';
 import type { Clear, Content, Draft, Failing, Finding, Notice, Problem } from './problem.ts';
 import type { ReceiverFilter } from './receiver-settings.ts';
 
@@ -120,10 +118,4 @@ function selectRecipients(
     .filter(({ id, levels }) => !excluded.includes(id) && (levels?.includes(level) ?? true))
     .filter(({ stacks }) => !stacks || affected.length === 0 || affected.some((id) => matchesStack(stacks, id)))
     .map(({ id }) => id);
-}
-
-/** A pattern without a node, such as `shop`, matches the stack on every node. */
-function matchesStack(patterns: readonly string[], id: string): boolean {
-  const withNodes = patterns.map((pattern) => (pattern.includes('@') ? pattern : `${pattern}@*`));
-  return matchGlobs(withNodes, getProjectName(id) === id ? `${id}@${LOCAL_NODE}` : id);
 }

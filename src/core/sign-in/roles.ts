@@ -1,6 +1,5 @@
 // Decides which role a person has, from what the identity provider says about them.
-
-export type Role = 'read-only' | 'operator';
+import type { Permission } from './permission.ts';
 
 export interface Person {
   /** The provider's ID of the account. */
@@ -11,12 +10,11 @@ export interface Person {
   readonly groups: readonly string[];
 }
 
-export interface Members {
+/** The people who have one permission. */
+export interface Members extends Permission {
   readonly groups: readonly string[];
   readonly emails: readonly string[];
 }
-
-export type RoleMembers = Readonly<Record<Role, Members>>;
 
 type Claims = Readonly<Record<string, unknown>>;
 
@@ -45,11 +43,20 @@ const foldCase = (address: string): string => address.replace(/[A-Z]/g, (letter)
 export const isInGroup = (groups: Person['groups'], listed: string): boolean =>
   groups.includes(listed) || (!listed.startsWith('/') && groups.includes(`/${listed}`));
 
-export function findRole({ email, groups }: Pick<Person, 'email' | 'groups'>, members: RoleMembers): Role | null {
-  const isMember = (role: Role): boolean =>
-    members[role].groups.some((group) => isInGroup(groups, group)) ||
-    (email !== null && members[role].emails.map(foldCase).includes(foldCase(email)));
-  return (['operator', 'read-only'] as const).find(isMember) ?? null;
+/** Someone who is listed several times may do what any of the entries allows. */
+export function findPermission(
+  { email, groups }: Pick<Person, 'email' | 'groups'>,
+  members: readonly Members[],
+): Permission | null {
+  const entries = members.filter(
+    (entry) =>
+      entry.groups.some((group) => isInGroup(groups, group)) ||
+      (email !== null && entry.emails.map(foldCase).includes(foldCase(email))),
+  );
+  const operators = entries.filter(({ role }) => role === 'operator');
+  if (operators.length === 0) return entries.length === 0 ? null : { role: 'read-only' };
+  if (operators.some(({ stacks }) => stacks === undefined)) return { role: 'operator' };
+  return { role: 'operator', stacks: [...new Set(operators.flatMap(({ stacks = [] }) => stacks))] };
 }
 
 /** People may choose their user name, so its prefix keeps it from passing for a token's name or a verified address. */

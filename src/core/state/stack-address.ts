@@ -1,4 +1,5 @@
 // How an operator addresses a stack: `NAME@NODE`, `NAME@local`, or a bare `NAME`, which can match a stack on any node.
+import { matchGlobs } from '../spec/glob.ts';
 import { formatStackId, getNodeName, getProjectName } from './stack-id.ts';
 
 export const STACK_ADDRESS = /^[\w-]+(?:@[\w-]+)?$/;
@@ -23,4 +24,10 @@ export function matchStackAddress(text: string, known: Iterable<string>): string
   const matches = (id: string): boolean =>
     node === null ? getProjectName(id) === name : id === formatStackId(name, node);
   return [...new Set(known)].filter(matches).sort();
+}
+
+/** A pattern without a node, such as `shop`, matches the stack on every node. */
+export function matchesStack(patterns: readonly string[], id: string): boolean {
+  const withNodes = patterns.map((pattern) => (pattern.includes('@') ? pattern : `${pattern}@*`));
+  return matchGlobs(withNodes, formatStackAddress(id));
 }

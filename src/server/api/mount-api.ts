@@ -1,14 +1,16 @@
 // Serves the route table: validates each request, bounds expensive reads and records actions.
+
 import type { App } from '../../app/app.ts';
 import type { AddressOptions } from '../../app/stacks/address.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { STACK_ADDRESS } from '../../core/state/stack-address.ts';
+import { requirePermission } from '../access.ts';
 import type { RequestContext, Router, ServerContext } from '../context.ts';
 import { HttpError, refuseBusy } from '../errors.ts';
 import { EventHub } from './event-hub.ts';
 import { createMessage, StreamReply } from './messages.ts';
 import { parseBody, parseQuery } from './parameters.ts';
-import { API_PREFIX, type Cost, JsonText, type Route } from './route.ts';
+import { API_PREFIX, type Cost, getRole, JsonText, type Route } from './route.ts';
 import { ROUTES } from './routes.ts';
 import { SharedWork } from './shared-work.ts';
 
@@ -50,6 +52,7 @@ class Api {
 
   async respond(route: Route, http: RequestContext): Promise<Response> {
     const request = await this.#readRequest(route, http);
+    if (route.method !== 'GET') requirePermission(request.caller, getRole(route), request.stacks);
     if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
     if (route.method === 'POST' && http.req.header('Accept')?.includes('text/event-stream'))
       try {

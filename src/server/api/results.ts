@@ -18,15 +18,15 @@ import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
 import type { ContainerLogLine } from '../../app/stacks/logs.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
+import type { Permission } from '../../core/sign-in/permission.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { ErrorBody } from '../errors.ts';
 
 type ResultOf<Method extends (...args: never[]) => unknown> = Awaited<ReturnType<Method>>;
 
-export interface Session {
+export interface Session extends Permission {
   /** The name of the token. */
   readonly name: string;
-  readonly role: 'operator' | 'read-only';
   readonly version: string;
   /** The controller's time, against which a client can compute ages. */
   readonly nowMs: number;

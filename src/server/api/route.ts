@@ -2,7 +2,7 @@
 import type { App } from '../../app/app.ts';
 import type { Call } from '../../app/call.ts';
 import type { AddressOptions } from '../../app/stacks/address.ts';
-import type { Caller, Role } from '../context.ts';
+import type { AccessRole, Caller } from '../context.ts';
 import type { EventHub } from './event-hub.ts';
 import type { MessageName, StreamReply } from './messages.ts';
 import type { Parameters, ValuesOf } from './parameters.ts';
@@ -45,8 +45,10 @@ export interface RouteRequest<Query, Body> {
 interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters, Body extends Parameters> {
   /** The OpenAPI operation ID, and the key of the result's type in `ApiResults`. */
   readonly id: Id;
-  /** GET needs any token. POST needs an operator's. */
+  /** GET needs any token. POST needs `role` on the stacks of `{id}`, or on the whole fleet if the path has none. */
   readonly method: 'GET' | 'POST';
+  /** The least role for a POST. By default, `operator`. */
+  readonly role?: 'reconciler';
   /** Below `/api/v1`, with parameters in braces. The first route that matches is used. */
   readonly path: string;
   readonly summary: string;
@@ -83,4 +85,4 @@ export const defineRoute = <
   route: RouteDefinition<Id, Query, Body>,
 ): Route => route as unknown as Route;
 
-export const getRole = ({ method }: Route): Role => (method === 'GET' ? 'read-only' : 'operator');
+export const getRole = ({ method, role }: Route): AccessRole => (method === 'GET' ? 'read-only' : (role ?? 'operator'));

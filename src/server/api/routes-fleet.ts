@@ -16,10 +16,11 @@ export const FLEET_ROUTES: readonly Route[] = [
     id: 'getSession',
     method: 'GET',
     path: '/session',
-    summary: "Show the token's name and role, and the controller's version",
-    handle: async ({ app, caller: { name, role } }) => ({
+    summary: "Show the token's name, role and stacks, and the controller's version",
+    handle: async ({ app, caller: { name, role, stacks } }) => ({
       name,
       role,
+      ...(stacks && { stacks }),
       version: app.serving.version,
       nowMs: app.system.nowMs(),
     }),

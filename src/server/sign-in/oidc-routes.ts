@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 import { getErrorMessage } from '../../core/fault.ts';
 import type { Challenge, IdentityProvider } from '../../core/sign-in/identity-provider.ts';
-import { findRole, formatPerson, isInGroup, type Person } from '../../core/sign-in/roles.ts';
+import { findPermission, formatPerson, isInGroup, type Person } from '../../core/sign-in/roles.ts';
 import type { Access } from '../access.ts';
 import type { RequestContext, Router, ServerContext } from '../context.ts';
 import { RateLimiter } from '../rate-limiter.ts';
@@ -85,13 +85,13 @@ export function mountOidc(
     const answer = new URL(redirectUrl + new URL(request.req.url).search);
     const person = await askProvider(request, () => provider.finish(answer, pending));
     if (person === null) return openDashboard(request, pending.route, 'provider-failed');
-    const role = findRole(person, oidc.members);
-    if (role === null) {
+    const role = findPermission(person, oidc.members)?.role;
+    if (role === undefined) {
       failures.report(request.env.incoming, describeMissingRole(person));
       return openDashboard(request, pending.route, 'no-role');
     }
     const name = formatPerson(person);
-    const listedGroups = Object.values(oidc.members).flatMap(({ groups }) => groups);
+    const listedGroups = oidc.members.flatMap(({ groups }) => groups);
     sessions.start(request, name, { secure, path: new URL(oidc.baseUrl).pathname }, () => ({
       kind: 'person',
       provider: formatProviderId(oidc),

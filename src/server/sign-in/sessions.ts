@@ -5,7 +5,7 @@ import { deleteCookie, setCookie } from 'hono/cookie';
 import { parse as parseCookies } from 'hono/utils/cookie';
 import type { App } from '../../app/app.ts';
 import { getErrorMessage } from '../../core/fault.ts';
-import { findRole } from '../../core/sign-in/roles.ts';
+import { findPermission } from '../../core/sign-in/roles.ts';
 import type { StoredSession } from '../../core/sign-in/session.ts';
 import type { Log } from '../../core/status/log-entry.ts';
 import type { Caller, RequestContext } from '../context.ts';
@@ -63,8 +63,8 @@ export class Sessions {
     if (this.#app.system.nowMs() >= Math.min(untilMs, sinceMs + this.#lifetimeMs)) return null;
     if (grant.kind === 'token') return this.#tokens.findByProof(cookie, grant.proof);
     if (!this.#oidc || grant.provider !== formatProviderId(this.#oidc)) return null;
-    const role = findRole(grant, this.#oidc.members);
-    return role && { name, role, isPerson: true };
+    const permission = findPermission(grant, this.#oidc.members);
+    return permission && { name, ...permission, isPerson: true };
   }
 
   /** Replaces the browser's session. `createGrant` receives the new cookie. */

@@ -1,4 +1,5 @@
 // Walks every route of the real router: who may call it, whether it matches the OpenAPI document, and that it shows no secret.
+
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Redactor } from '../../../src/adapters/process/redact.ts';
 import { createEnvSecretProvider } from '../../../src/adapters/secrets/env.ts';
@@ -21,6 +22,7 @@ import {
   OPENAPI,
   readStream,
 } from './api-client.ts';
+import { serveFleet } from './served-fleet.ts';
 
 const VAULT_SECRET = 'vault/canary+7f3a 9c?';
 const ENV_SECRET = 'env/canary+41bd 02?';
@@ -236,3 +238,56 @@ it('guards, documents and redacts every route', async () => {
       JSON.parse((await windlass(sim, [...command.split(' '), '-o', 'json'])).out),
     );
 }, 120_000);
+
+it('lets a limited token read every route, and act only within its role and stacks', async () => {
+  const permissions = {
+    'shop-operator': { role: 'operator', stacks: ['sh*'] },
+    'shop-reconciler': { role: 'reconciler', stacks: ['shop@local'] },
+    'other-operator': { role: 'operator', stacks: ['wiki', 'shop-*', 'sho', 'shop@edge'] },
+    'fleet-reconciler': { role: 'reconciler' },
+  } as const;
+  const tokens = Object.entries(permissions).flatMap(([name, permission]) => [
+    { name, ...permission, source: { setting: name, value: `${name}-token` } },
+    { name: `${name}-2`, ...permission, source: { setting: name, value: 'shared-value-token' } },
+  ]);
+  const { server, listActions } = await serveFleet(undefined, { settings: { tokens } });
+  // The test above runs the handlers. Here it only matters which of them a request reaches.
+  const reached: string[] = [];
+  for (const route of ROUTES) {
+    const handle = vi.spyOn(route, 'handle').mockImplementation(async () => {
+      reached.push(route.id);
+      return null;
+    });
+    onTestFinished(() => handle.mockRestore());
+  }
+  const listAllowed = async (name: string, method: string, address = 'shop', accept = '*/*'): Promise<string[]> => {
+    reached.length = 0;
+    for (const route of ROUTES.filter((candidate) => candidate.method === method)) {
+      const path =
+        route.path.replace('{id}', address).replace(/[{}]/g, '') + (route.query?.['phase'] ? '?phase=test' : '');
+      const body = route.body?.['digest'] ? '{ "digest": "0" }' : null;
+      const response = await server.fetch(API_PREFIX + path, {
+        method,
+        body,
+        token: `${name}-token`,
+        headers: { accept },
+      });
+      const text = await response.text();
+      expect(response.status, `${name} ${route.id}: ${text}`).toBe(reached.includes(route.id) ? 200 : 403);
+      if (response.status === 403) expectDocumentedError(JSON.parse(text));
+    }
+    return [...reached];
+  };
+  const listIds = (method: string): string[] => ROUTES.flatMap((route) => (route.method === method ? route.id : []));
+
+  for (const name of ['other-operator', 'shop-reconciler'])
+    expect(await listAllowed(name, 'GET')).toEqual(listIds('GET'));
+  expect(await listAllowed('other-operator', 'POST')).toEqual([]);
+  expect(await listAllowed('other-operator', 'POST', 'shop@local', 'text/event-stream')).toEqual([]);
+  expect(await listAllowed('shop-reconciler', 'POST', 'wiki')).toEqual([]);
+  expect(await listAllowed('shared-value', 'POST')).toEqual([]);
+  expect(listActions()).toEqual([]);
+  expect(await listAllowed('shop-reconciler', 'POST')).toEqual(['reconcileStack']);
+  expect(await listAllowed('fleet-reconciler', 'POST')).toEqual(['reconcileFleet', 'reconcileStack']);
+  expect(await listAllowed('shop-operator', 'POST')).toEqual(listIds('POST').filter((id) => id !== 'reconcileFleet'));
+}, 60_000);

@@ -2,7 +2,7 @@
 import { Button, NativeSelect, Text, TextInput } from '@mantine/core';
 import { Archive, type LucideIcon, Pause, Play, RefreshCw, Undo2 } from 'lucide-react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
-import { useIsOperator } from '../../api/queries.ts';
+import { useMayAct } from '../../api/queries.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { Dialog } from './dialog.tsx';
 import { RollbackDialog } from './rollback-dialog.tsx';
@@ -25,22 +25,24 @@ const isRolledBack = ({ conditions }: StackStatus): boolean =>
   findCondition({ conditions }, 'Ready')?.reason === 'RolledBack';
 
 export function ActionButtons({ status, actions }: Props) {
-  if (!useIsOperator()) return null;
+  const isOperator = useMayAct(status.name);
+  if (!useMayAct(status.name, 'reconciler')) return null;
   const { calls, proposal, propose, run } = actions;
   const { holds, applied } = status;
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
   // Resuming lifts every hold, including those that protect restored data.
   const needsConfirmation = isRolledBack(status) || holds.some(({ kind }) => kind !== 'suspended');
-  const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) => (
-    <Button
-      variant="default"
-      leftSection={<Icon size={16} />}
-      loading={calls[action].isPending}
-      onClick={() => (action === 'resume' && !needsConfirmation ? run(action) : propose({ action }))}
-    >
-      {label}
-    </Button>
-  );
+  const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) =>
+    isOperator && (
+      <Button
+        variant="default"
+        leftSection={<Icon size={16} />}
+        loading={calls[action].isPending}
+        onClick={() => (action === 'resume' && !needsConfirmation ? run(action) : propose({ action }))}
+      >
+        {label}
+      </Button>
+    );
   return (
     <div className="stack-actions">
       <Button

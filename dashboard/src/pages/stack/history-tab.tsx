@@ -7,7 +7,7 @@ import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
 import { runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
-import { useApi, useIsOperator } from '../../api/queries.ts';
+import { useApi, useMayAct } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
@@ -24,7 +24,7 @@ const FIRST_PAGE = 25;
 const ALL = 200;
 
 export function HistoryTab({ stack, status, actions }: TabProps) {
-  const isOperator = useIsOperator();
+  const isOperator = useMayAct(actions.stack);
   const [limit, setLimit] = useState(FIRST_PAGE);
   const query = useApi<readonly RunSummary[]>(stackPath(stack, 'history'), {
     params: { limit },

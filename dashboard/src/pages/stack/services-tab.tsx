@@ -7,7 +7,7 @@ import type { InstanceUsage } from '../../../../src/app/stacks/usage.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import type { PublishedPort } from '../../../../src/core/state/desired.ts';
 import { stackPath } from '../../api/client.ts';
-import { useApi, useIsOperator } from '../../api/queries.ts';
+import { useApi, useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
@@ -83,7 +83,7 @@ function ServiceCard({
 }) {
   const { name, image, instances, isOneShot } = service;
   const { tone, label } = isObserved ? describeService(service) : ({ tone: 'neutral', label: 'Unknown' } as const);
-  const canRestart = useIsOperator() && !isOneShot && instances.length > 0;
+  const canRestart = useMayAct(stack) && !isOneShot && instances.length > 0;
   const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
   const ports = formatPorts(livePorts.length > 0 ? livePorts : service.ports);
   return (

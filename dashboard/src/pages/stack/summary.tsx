@@ -5,7 +5,7 @@ import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
-import { useIsOperator } from '../../api/queries.ts';
+import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
@@ -95,7 +95,7 @@ function Fact({
 }
 
 function LeftBehindBanner({ messages, actions }: { readonly messages: readonly string[]; readonly actions: Actions }) {
-  const acknowledge = useIsOperator() && (
+  const acknowledge = useMayAct(actions.stack) && (
     <Button size="xs" variant="default" onClick={() => actions.propose({ action: 'acknowledge', shown: messages })}>
       Acknowledge
     </Button>

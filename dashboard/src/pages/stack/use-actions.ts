@@ -33,7 +33,7 @@ export function useStackActions(stack: string) {
     // The outcome appears at the top of the page.
     scrollTo(0, 0);
   };
-  return { calls, proposal, propose, run };
+  return { stack, calls, proposal, propose, run };
 }
 
 export type Actions = ReturnType<typeof useStackActions>;

@@ -368,12 +368,24 @@ const Archives = Type.Object(
   { ...strict, description: 'the archive store' },
 );
 
+const StackPatterns = Type.Array(
+  Type.String({
+    pattern: '^[a-z0-9_*?-]{1,100}(?:@[a-z0-9_*?-]{1,100})?$',
+    description: 'NAME or NAME@NODE in lower case, where `*` and `?` are wildcards',
+  }),
+  { minItems: 1, maxItems: 100, description: 'a list of 1 to 100 names or patterns of stacks' },
+);
+
 const ApiToken = Type.Object(
   {
     name: Name,
     role: Type.Optional(
-      oneOf(['read-only', 'operator'], { description: '`read-only` or `operator`', default: 'read-only' }),
+      oneOf(['read-only', 'reconciler', 'operator'], {
+        description: '`read-only`, `reconciler` or `operator`',
+        default: 'read-only',
+      }),
     ),
+    stacks: Type.Optional(StackPatterns),
     file: Path,
   },
   { ...strict, description: 'a named API token' },
@@ -397,6 +409,16 @@ const RoleMembers = Type.Object(
   { ...strict, description: 'the people who have this role' },
 );
 
+const Operators = Type.Object(
+  { ...RoleMembers.properties, stacks: Type.Optional(StackPatterns) },
+  { ...strict, description: 'the people who have this role' },
+);
+
+const Team = Type.Object(
+  { ...RoleMembers.properties, stacks: StackPatterns },
+  { ...strict, description: 'the people who are operators of some stacks' },
+);
+
 const PlainHttpUrl = Type.String({
   pattern: '^https?://[^\\s?#@/][^\\s?#@]{0,1000}$',
   description: 'an http or https URL without a query',
@@ -415,7 +437,8 @@ const Oidc = Type.Object(
       }),
     ),
     groupsClaim: Type.Optional(Claim),
-    operator: Type.Optional(RoleMembers),
+    operator: Type.Optional(Operators),
+    teams: Type.Optional(Type.Array(Team, { maxItems: 100, description: 'a list of up to 100 teams' })),
     readOnly: Type.Optional(RoleMembers),
   },
   { ...strict, description: 'the OpenID Connect provider' },
