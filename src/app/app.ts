@@ -30,6 +30,7 @@ import { getHookRun, listHookRuns } from './hooks/runs.ts';
 import { getHookChart, listHookSequences } from './hooks/sequences.ts';
 import { acceptEngine } from './nodes/accept.ts';
 import { listNodes } from './nodes/list.ts';
+import { proposeProtection } from './protect/protect.ts';
 import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
 import { countRequests } from './requests/count.ts';
@@ -153,6 +154,7 @@ export class App {
       list: expose(ctx, listArchives),
       timeline: expose(ctx, listTimelines),
       coverage: expose(ctx, listCoverage),
+      protect: exposeDetailed(ctx, proposeProtection),
       show: exposeDetailed(ctx, showArchive),
       listFiles: expose(ctx, listArchivedFiles),
       extract: expose(ctx, extractArchivedFiles),

@@ -5,6 +5,7 @@ import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { coverage } from './commands/backups/coverage.ts';
 import { extractFiles, listFiles } from './commands/backups/files.ts';
+import { protect } from './commands/backups/protect.ts';
 import * as backupsRemove from './commands/backups/remove.ts';
 import * as replicas from './commands/backups/replicas.ts';
 import * as backupsTransfer from './commands/backups/transfer.ts';
@@ -94,6 +95,7 @@ export const COMMANDS: readonly Command[] = [
   hooks.graph,
   hookRun.run,
   hookLog.log,
+  protect,
   backups.backup,
   backups.list,
   backups.show,

@@ -185,7 +185,7 @@ export function formatInitReport(report: InitReport): string {
   ].join('\n\n');
 }
 
-function quotePath(path: string): string {
+export function quotePath(path: string): string {
   const safe = /^[-:]/.test(path) ? `./${path}` : path;
   return /^[\w./-]+$/.test(safe) ? safe : `'${escapeInvisible(safe).replaceAll("'", "'\\''")}'`;
 }
@@ -200,5 +200,6 @@ export function formatNextCommands(folder: string, uncommitted: readonly string[
     ...(uncommitted.length > 0 ? [commit] : []),
     ...(needsConfig ? ['windlass nodes   # after you have edited windlass.yaml'] : []),
     'windlass apply --source . --overlay .',
+    'windlass protect   # proposes backups for the deployed stacks',
   ].join('\n  ');
 }

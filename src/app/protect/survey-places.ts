@@ -1,0 +1,168 @@
+// Looks at each volume and folder of a deployed stack: what it holds, how large it is, and whether a backup could read it.
+import { dirname, join } from 'node:path';
+import type { Verdict } from '../../core/archive/coverage.ts';
+import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
+import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
+import { classifyPlace, isDispensable, type PlaceSigns } from '../../core/protect/classify.ts';
+import type { Place } from '../../core/protect/decide-place.ts';
+import { belongsToHost, isSystemFolder } from '../../core/protect/system-folders.ts';
+import { formatSourceGlob, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
+import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
+import { cleanPath, isNetworkFileSystem, readBacking } from '../../core/storage/location.ts';
+import type { DataLocation } from '../../operations/backup/capture/data-location.ts';
+import { findHostPathObstacle, getNodePaths } from '../../operations/backup/capture/host-roots.ts';
+import type { NextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import type { PayloadSource } from '../../ports/payloads.ts';
+
+const MEASURE_TIMEOUT_MS = 60_000;
+/** The size of what is left out decides little, and a library can take hours to measure. */
+const GLANCE_TIMEOUT_MS = 5_000;
+const MAX_SAMPLED_ENTRIES = 500;
+/** Volume plugins, and the FUSE file systems that are not local pools such as mergerfs. */
+const REMOTE_STORAGE = /nfs|cifs|sshfs|rclone|s3fs|gluster|davfs/;
+
+export interface SurveyInput {
+  readonly next: NextBackup;
+  readonly model: ComposeProject;
+  /** The settings in the checkout and in the accepted commit, either of which may be the newer. */
+  readonly settings: readonly BackupConfig[];
+  /** For each other stack of the node, the host folders in which it keeps data. */
+  readonly neighbours: readonly (readonly string[])[];
+  readonly signal: AbortSignal;
+}
+
+export async function surveyPlaces(input: SurveyInput): Promise<readonly Place[]> {
+  const places: Place[] = [];
+  for (const data of input.next.capture.locations)
+    if (data.verdict && mayHoldData(input, data)) places.push(await surveyPlace(input, data, data.verdict));
+  return places;
+}
+
+export const readSigns = (model: ComposeProject, { location, mounts }: DataLocation): PlaceSigns => ({
+  name: location.kind === 'anonymous' ? '' : formatSourceGlob(location),
+  uses: mounts.map((mount) => ({ ...mount, image: model.services[mount.service]?.image ?? '' })),
+});
+
+function mayHoldData({ model }: SurveyInput, { type, source, mounts, verdict, capture }: DataLocation): boolean {
+  if (mounts.length === 0 || verdict?.reason === 'encrypted') return false;
+  const isWritable = mounts.some((mount) => mount.isWritable);
+  // Git has the rest of the project.
+  if (type === 'project-path') return isWritable && capture?.services.length !== 0;
+  if (isWritable || verdict?.status !== 'uncovered') return true;
+  // An archive would hold a secret's file unencrypted.
+  const files = mounts.flatMap(({ service }) => listServiceFiles(model, service));
+  return (
+    !isSystemFolder(source) && !files.some(({ kind, definition }) => kind === 'secret' && definition.file === source)
+  );
+}
+
+async function surveyPlace(input: SurveyInput, data: DataLocation, verdict: Verdict): Promise<Place> {
+  const { next, model, neighbours, signal } = input;
+  const { deps } = next.dataCtx;
+  const { type, location, source } = data;
+  const signs = {
+    ...readSigns(model, data),
+    stacksInside: neighbours.filter((paths) => paths.some((path) => isStrictlyWithin(path, source))).length,
+  };
+  const known: Place = {
+    ...{ type, location, source, verdict, realPath: source, kind: classifyPlace(signs) },
+    ...{ sizeBytes: null, isShare: false, needsRoot: true, obstacle: null },
+    isListed: input.settings.some((settings) => isListed(settings, data)),
+    isSecret: [signs.name, ...(verdict.status === 'uncovered' ? [source] : [])].some(
+      (text) => deps.redact(text) !== text,
+    ),
+  };
+  if (known.kind === 'system') return known;
+  try {
+    const { read, isShare } = await locate(input, data);
+    const realPath = read.kind === 'volume' ? source : read.path;
+    if (type === 'host-path' && belongsToHost(realPath)) return { ...known, realPath, kind: 'system' };
+    const files = read.kind === 'folder' ? await sampleFiles(input, source, realPath) : [];
+    const kind = classifyPlace({ ...signs, isShare, files, isFile: read.kind === 'file' });
+    const isWanted = verdict.status !== 'excluded' && (known.isListed || !isDispensable(kind));
+    const refusal =
+      read.kind !== 'volume' && verdict.status === 'uncovered' ? await findHostPathObstacle(deps, realPath) : null;
+    const needsRoot = refusal?.reason === 'root-not-allowed';
+    const place = { ...known, realPath, kind, isShare, needsRoot };
+    const settingsPath = deps.installation?.layout.settingsPath;
+    if (refusal && !needsRoot) return { ...place, obstacle: `it ${refusal.detail}; ${refusal.help}` };
+    // A restore of that folder would replace the roots themselves.
+    if (needsRoot && settingsPath && isWithin(settingsPath, realPath))
+      return { ...place, obstacle: `it holds ${settingsPath}; mount a folder that holds only the data of the stack` };
+    const exclude = data.capture?.exclude ?? [];
+    const unreadable = isWanted && (await next.payloads?.findReadObstacle?.(read, { signal, exclude }));
+    return {
+      ...place,
+      obstacle: unreadable ? `${unreadable}; run Windlass as root, or set \`archives.helperImage\`` : null,
+      sizeBytes: await measure(input, read, isWanted ? MEASURE_TIMEOUT_MS : GLANCE_TIMEOUT_MS),
+    };
+  } catch (error) {
+    if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
+    return { ...known, obstacle: error.message };
+  }
+}
+
+const isListed = (settings: BackupConfig, { type, source, location }: DataLocation): boolean =>
+  (settings.hostPaths ?? []).some((path) => isWithin(source, cleanPath(path))) ||
+  (type === 'external-volume' && (settings.externalVolumes ?? []).includes(location.name)) ||
+  (type !== 'host-path' && matchesAnyGlob(settings.volumes?.include ?? [], location));
+
+async function locate(
+  { next: { capture, dataCtx, payloads }, signal }: SurveyInput,
+  { source }: DataLocation,
+): Promise<{ readonly read: PayloadSource; readonly isShare: boolean }> {
+  const paths = await getNodePaths(dataCtx.deps);
+  const isOnShare = async (folder: string): Promise<boolean> => {
+    const type = (await payloads?.findDisk({ folder }, signal))?.fileSystem ?? '';
+    return isNetworkFileSystem(type) || REMOTE_STORAGE.test(type);
+  };
+  if (!source.startsWith('/')) {
+    const facts = capture.volumes.find(({ name }) => name === source)?.facts;
+    const { share, device } = readBacking(facts?.driver, facts?.driverOpts) ?? {};
+    // `inspect` has a time limit, so it finds a share that hangs before anything waits for it.
+    const isBound = device !== undefined && (await paths.inspect(device)) !== null && (await isOnShare(device));
+    const isShare = share !== undefined || isBound || REMOTE_STORAGE.test(facts?.driver ?? '');
+    return { read: { kind: 'volume', name: source }, isShare };
+  }
+  const info = await paths.inspect(source);
+  if (!info)
+    throw new Fault('PAYLOAD_MISSING', `${source} does not exist, or is not mounted into the controller's container`);
+  const path = info.realPath;
+  return {
+    read: { kind: info.kind === 'file' ? 'file' : 'folder', path, within: dirname(path) },
+    isShare: await isOnShare(path),
+  };
+}
+
+/** Skips the folders that are mounted by themselves, because each of them gets its own decision. */
+async function sampleFiles(
+  { next, neighbours }: SurveyInput,
+  source: string,
+  realPath: string,
+): Promise<readonly string[]> {
+  const inner = [...neighbours.flat(), ...next.capture.locations.map((data) => data.source)].filter((path) =>
+    isStrictlyWithin(path, source),
+  );
+  const files: string[] = [];
+  let entries = 0;
+  for await (const { kind, path } of (await getNodePaths(next.dataCtx.deps)).walk(realPath)) {
+    if (kind === 'file' && !inner.some((folder) => isWithin(join(source, path), folder))) files.push(path);
+    if (++entries === MAX_SAMPLED_ENTRIES) break;
+  }
+  return files;
+}
+
+async function measure({ next, signal }: SurveyInput, read: PayloadSource, timeoutMs: number): Promise<number | null> {
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const limited = AbortSignal.any([signal, timeout]);
+  try {
+    const measured = (await next.payloads?.measureData(read, limited)) ?? null;
+    if (measured !== null || read.kind !== 'volume') return measured;
+    return (await next.payloads?.volumeSizeBytes(read.name, limited)) ?? null;
+  } catch (error) {
+    if (signal.aborted || !(timeout.aborted || error instanceof Fault)) throw error;
+    return null;
+  }
+}

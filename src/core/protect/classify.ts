@@ -1,0 +1,158 @@
+// Guesses what a volume or folder holds, from its names, its users and some of its files. In doubt it is data.
+import { basename } from 'node:path';
+import { belongsToHost } from './system-folders.ts';
+
+/** Why each of these kinds is left out. */
+export const DISPENSABLE = {
+  media: 'a media library',
+  downloads: 'downloads',
+  cache: 'a cache',
+  share: 'a network share',
+  system: 'a part of the host',
+  others: 'the folders of other stacks',
+} as const;
+
+export type DataKind = 'database' | 'uploads' | 'documents' | 'data' | keyof typeof DISPENSABLE;
+
+export const isDispensable = (kind: DataKind): kind is keyof typeof DISPENSABLE => kind in DISPENSABLE;
+
+export interface PlaceUse {
+  readonly service: string;
+  readonly image: string;
+  readonly target: string;
+  readonly isWritable: boolean;
+}
+
+export interface PlaceSigns {
+  /** A volume's key, or a path as the Compose file has it. It is empty for an anonymous volume. */
+  readonly name: string;
+  readonly uses: readonly PlaceUse[];
+  readonly isFile?: boolean;
+  readonly isShare?: boolean;
+  /** How many other stacks keep their data in folders below it. */
+  readonly stacksInside?: number;
+  /** The relative paths of some of its files. */
+  readonly files?: readonly string[];
+}
+
+/** Matches whole words, so that `tv` finds `tv_4k` and `tv2`, but not `tvheadend`. */
+const anyWord = (words: string): RegExp => new RegExp(`(?<![a-z])(?:${words.split(/\s+/).join('|')})(?![a-z])`, 'i');
+
+/** Matches a name that ends in one of the words: `plex-media` holds media, but `media-server` need not. */
+const lastWord = (words: string): RegExp =>
+  new RegExp(`${anyWord(words).source}(?:[-_ ]?(?:4k|uhd|\\d+|dir|folder|nfs|share))?$`, 'i');
+
+const DATABASE_SERVERS =
+  anyWord(`postgres(?:ql)? postgis pgvecto(?:r|-rs) pgautoupgrade timescaledb mysql mariadb percona
+  mongo(?:db)? redis valkey keydb influxdb couchdb clickhouse elasticsearch opensearch meilisearch cassandra neo4j mssql`);
+/** These play, sort or fetch files that came from elsewhere. */
+const MEDIA_PROGRAMS =
+  anyWord(`plex\\w* pms jellyfin emby\\w* kodi minidlna dlna navidrome [a-z]*sonic gonic ampache mopidy mpd
+  audiobookshelf kavita komga (?:son|rad|lid|read|baz|prowl|whisp|td|cleanup|kapow)arr unpackerr mylar lazylibrarian medusa
+  sickchill beets unmanic handbrake filebot fileflows tinymediamanager ersatztv tunarr tvheadend stash frigate
+  \\w*torrent\\w* qbit\\w* transmission deluge\\w* flood sabnzbd\\w* nzb\\w+ jackett cross-seed jdownloader pyload aria2 slskd
+  deemix metube pinchflat tubearchivist tubesync ytdl youtube-?dl yt-dlp podgrab`);
+/** Their media are what their users have made or uploaded. */
+const UPLOAD_PROGRAMS =
+  anyWord(`immich photoprism librephotos photoview lychee piwigo nextcloud owncloud seafile paperless
+  peertube mediacms castopod funkwhale mastodon pixelfed synapse wordpress`);
+/** These browse, copy or manage the folders of others. */
+const FILE_PROGRAMS =
+  anyWord(`filebrowser filestash samba duplicati duplicacy restic\\w* backrest kopia borg\\w* rclone backup
+  dockge arcane komodo code-server`);
+
+const DATABASE = anyWord('db databases? pgdata postgres(?:ql)? mysql mariadb mongo(?:db)? sqlite');
+const UPLOADS = anyWord(
+  'uploads? attachments? avatars? photos? fotos? pictures? originals camera family personal home.?(?:videos?|movies)',
+);
+const DOCUMENTS = anyWord('documents? dokumente docs scans? consume invoices? notes');
+const SETTINGS = anyWord('config\\w* conf settings appdata metadata state backups? playlists?');
+const CACHE = lastWord('caches? transcodes? transcoding');
+const TEMPORARY = /^(?:\/var)?\/te?mp$/;
+const DOWNLOADS = lastWord('downloads? downloaded torrents? usenet (?:in)?completed? blackhole');
+const MEDIA = lastWord('movies? films? tv (?:tv)?shows (?:tv)?series television anime music audiobooks? podcasts?');
+/** Web frameworks use these names for uploads. */
+const MAYBE_MEDIA = lastWord(
+  'medias? multimedia library libraries videos? audio e?books comics manga recordings youtube',
+);
+/** Where a program keeps its own files, as opposed to a folder that it is shown. */
+const PROGRAM_FOLDER = /^\/(?:app|code|etc|home|opt|root|usr|var|bitnami)(?:\/|$)/;
+
+const DATABASE_FILE =
+  /(?:^|\/)(?:PG_VERSION|pg_filenode\.map|ibdata1|WiredTiger)$|\.ibd$|^(?!Thumbs\.db)[^/]*\.(?:db|sqlite3?)$/;
+const MEDIA_FILE = /\.(?:mkv|avi|flac|m4b|srt|nfo)$/i;
+
+export const getImageName = (image: string): string => basename(image.replace(/@.*/, '')).replace(/:.*/, '');
+
+const runs = (programs: RegExp, { image, service }: PlaceUse): boolean =>
+  programs.test(`${getImageName(image)} ${service}`);
+
+export function classifyPlace(place: PlaceSigns): DataKind {
+  const { name, uses, stacksInside = 0, files = [] } = place;
+  if (belongsToHost(name)) return 'system';
+  // Only the last name of a path counts: `/media/disk1/gitea` and `/mnt/cache/appdata` say nothing about their content.
+  const isNamed = (words: RegExp): boolean =>
+    [name, ...uses.map(({ target }) => target)].some((path) => words.test(basename(path)));
+  const writers = uses.filter(({ isWritable }) => isWritable);
+  const owners = writers.length > 0 ? writers : uses;
+  if (place.isFile) return isNamed(DATABASE) ? 'database' : 'data';
+  if (writers.some(isServerStorage) || isNamed(DATABASE)) return 'database';
+  if (isNamed(UPLOADS)) return 'uploads';
+  if (isNamed(DOCUMENTS)) return 'documents';
+  if (stacksInside > 1 && writers.every((use) => runs(FILE_PROGRAMS, use))) return 'others';
+  if (files.some((file) => DATABASE_FILE.test(file))) return 'database';
+  if (isNamed(SETTINGS) || owners.length === 0) return 'data';
+  if (owners.every((use) => isCache(name, use))) return 'cache';
+  if (owners.some((use) => runs(UPLOAD_PROGRAMS, use))) return isNamed(MAYBE_MEDIA) ? 'uploads' : 'data';
+  const library = owners.map((use) => findLibraryKind(place, use)).find((kind) => kind !== null);
+  if (library) return library;
+  if (place.isShare && !writers.some((use) => isOwnFolder(name, use))) return 'share';
+  return 'data';
+}
+
+const isServerStorage = (use: PlaceUse): boolean =>
+  /^\/var\/lib\/(?:postgresql|mysql)(?:\/|$)/.test(use.target) ||
+  (runs(DATABASE_SERVERS, use) && /data$|^\/(?:var\/lib|bitnami)\/|^\/config$/.test(use.target));
+
+/** The program must call it a cache. Some keep their only copy in `/var/cache`, or take uploads in `/tmp`. */
+const isCache = (name: string, { target }: PlaceUse): boolean =>
+  CACHE.test(basename(target)) ||
+  (TEMPORARY.test(target) && /(?:cache|te?mp)$/.test(name)) ||
+  /\/\.cache\//.test(target) ||
+  (CACHE.test(basename(name)) && /\/(?:cache|te?mp)\/(?!bind|ntfy)/.test(target));
+
+function findLibraryKind({ name, files = [] }: PlaceSigns, use: PlaceUse): 'media' | 'downloads' | null {
+  const [source, target] = [basename(name), basename(use.target)];
+  if (runs(MEDIA_PROGRAMS, use)) {
+    // `/srv/music:/data` may be the database of a music server, whose library is another mount.
+    const isState = PROGRAM_FOLDER.test(use.target) || (use.target === '/data' && /navidrome|gonic/.test(use.image));
+    const names = isState ? [target] : [target, source, ...use.target.split('/')];
+    const word = names.find((part) => [DOWNLOADS, MEDIA, MAYBE_MEDIA].some((words) => words.test(part)));
+    if (word !== undefined) return DOWNLOADS.test(word) ? 'downloads' : 'media';
+    // The programs that keep their state in `/config` share one `/data`, so that they can link downloads into libraries.
+    const hasConfig = /(?:son|rad|lid|read|baz)arr|plex|jellyfin|emby|qbittorrent|sabnzbd|nzbget/.test(
+      getImageName(use.image),
+    );
+    if (hasConfig && /^\/(?:data|mnt|storage)(?:\/|$)/.test(use.target) && !namesProgram(name, use)) return 'media';
+  }
+  if (PROGRAM_FOLDER.test(use.target)) return null;
+  const names = use.isWritable && target === 'data' && !runs(FILE_PROGRAMS, use) ? [] : [target, source];
+  if (names.some((part) => DOWNLOADS.test(part))) return 'downloads';
+  if (names.some((part) => MEDIA.test(part))) return 'media';
+  const isViewer = !use.isWritable || runs(FILE_PROGRAMS, use);
+  if (isViewer && /^(?:multi)?media$/i.test(source) && !namesProgram(name, use)) return 'media';
+  const holdsMedia = files.filter((file) => MEDIA_FILE.test(file)).length * 2 > files.length;
+  return holdsMedia && (runs(MEDIA_PROGRAMS, use) || names.some((part) => MAYBE_MEDIA.test(part))) ? 'media' : null;
+}
+
+const namesProgram = (name: string, { image, service }: PlaceUse): boolean =>
+  [getImageName(image), service].some((word) => word.length > 3 && name.toLowerCase().includes(word));
+
+/** Many hosts, and most Swarms, keep the state of their services on a share. */
+const isOwnFolder = (name: string, use: PlaceUse): boolean =>
+  namesProgram(name, use) ||
+  SETTINGS.test(name) ||
+  PROGRAM_FOLDER.test(use.target) ||
+  !(runs(FILE_PROGRAMS, use) || runs(MEDIA_PROGRAMS, use) || SHARE.test(`${basename(name)} ${use.target}`));
+
+const SHARE = anyWord('nas nfs smb cifs shared? shares mnt remote external archive');

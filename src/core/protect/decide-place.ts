@@ -1,0 +1,80 @@
+// Decides which backup setting, if any, should name a volume or folder.
+import type { MountCoverage, Verdict } from '../archive/coverage.ts';
+import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../spec/backup-selection.ts';
+import { type DataKind, DISPENSABLE, isDispensable } from './classify.ts';
+import { isSystemFolder } from './system-folders.ts';
+
+/** Leaving out less than this saves too little to risk a wrong guess. */
+const LARGE_BYTES = 1024 ** 3;
+
+export interface Place {
+  readonly type: MountCoverage['type'];
+  readonly location: BackupDataSource;
+  /** The volume's name on the engine, or the mounted path. */
+  readonly source: string;
+  /** `source` with its links resolved. */
+  readonly realPath: string;
+  /** Under the present settings. */
+  readonly verdict: Verdict;
+  readonly kind: DataKind;
+  readonly sizeBytes: number | null;
+  readonly isShare: boolean;
+  /** Whether the stack's settings already ask for it. */
+  readonly isListed: boolean;
+  /** Whether it is a host path that `archives.hostRoots` does not allow yet. */
+  readonly needsRoot: boolean;
+  /** Why a backup could not read it, with the next step. */
+  readonly obstacle: string | null;
+  /** Whether its name contains a secret value, which must not get into git. */
+  readonly isSecret: boolean;
+}
+
+export interface PlaceContext {
+  /** The places of all stacks that share the settings file. */
+  readonly places: readonly Place[];
+  /** Whether there is an archive or a backup setting. Without either, no coverage exists that could be reduced. */
+  readonly hasBackups: boolean;
+  /** False for an app that selects its own volumes. */
+  readonly mayExclude: boolean;
+  readonly hasSettingsFile: boolean;
+}
+
+export type Decision =
+  | { readonly change: 'none' | 'exclude' | 'suggest-exclusion' | 'include' }
+  | { readonly change: 'refuse'; readonly reason: string };
+
+export function decidePlace(place: Place, context: PlaceContext): Decision {
+  const { verdict, kind, location } = place;
+  if (verdict.status === 'excluded') return { change: 'none' };
+  const glob = formatSourceGlob(location);
+  const matched = context.places.filter((other) => matchesAnyGlob([glob], other.location));
+  const isWritable = !place.isSecret && /^[^*?\\\u0000-\u001f]{1,200}$/.test(glob);
+  if (isWritable && context.mayExclude && matched.every((other) => mayLeaveOut(other, context)))
+    return { change: 'exclude' };
+  if (verdict.status === 'captured')
+    return { change: context.mayExclude && isDispensable(kind) && !place.isListed ? 'suggest-exclusion' : 'none' };
+  if (!['not-included', 'root-not-allowed'].includes(verdict.reason)) return { change: 'none' };
+  const reason = isWritable ? findRefusal(place, context) : describeName(place);
+  return reason === null ? { change: 'include' } : { change: 'refuse', reason };
+}
+
+function mayLeaveOut({ kind, isListed, verdict, isShare, sizeBytes }: Place, { hasBackups }: PlaceContext): boolean {
+  if (!isDispensable(kind) || isListed) return false;
+  return verdict.status !== 'captured' || (!hasBackups && (isShare || (sizeBytes ?? LARGE_BYTES) >= LARGE_BYTES));
+}
+
+const describeName = ({ isSecret, kind }: Place): string =>
+  `its path ${isSecret ? 'contains a secret' : 'is too long or contains a wildcard'}; ${
+    isDispensable(kind)
+      ? `it looks like ${DISPENSABLE[kind]}, so add a glob for it to \`backup.volumes.exclude\``
+      : 'add a folder above it to `backup.hostPaths` and `archives.hostRoots`'
+  }`;
+
+function findRefusal({ obstacle, needsRoot, source, realPath }: Place, context: PlaceContext): string | null {
+  if (obstacle !== null || !needsRoot) return obstacle;
+  if (isSystemFolder(source) || isSystemFolder(realPath))
+    return `${realPath} is a system folder; add it to \`archives.hostRoots\` yourself, or to \`backup.volumes.exclude\``;
+  return context.hasSettingsFile
+    ? null
+    : 'only windlass.yaml can allow a host folder; create one, or name it with --config';
+}

@@ -1,0 +1,56 @@
+// Proposes a stack's schedule, retention, drills and safe updates. It fills gaps, and changes nothing that is set.
+import { createHash } from 'node:crypto';
+import type { RetentionPolicy } from '../archive/retention.ts';
+import { isMap } from '../json.ts';
+import type { YamlEdit } from '../spec/edit-yaml.ts';
+import type { BackupConfig } from '../spec/kinds/backup.ts';
+import type { LoadedStack } from '../spec/loaded.ts';
+
+/** `last` keeps the backups before several updates of one day. */
+const KEEP = { last: 3, daily: 7, weekly: 4, monthly: 3 } as const;
+
+export interface RoutineInput {
+  readonly file: string;
+  readonly settings: BackupConfig;
+  readonly hooks: LoadedStack['hooks'];
+  readonly hasArchives: boolean;
+  /** Whether the stack or the fleet sets `safeUpdates`, to whatever value. */
+  readonly setsSafeUpdates: boolean;
+}
+
+export function proposeRoutine({ file, settings, hooks, hasArchives, setsSafeUpdates }: RoutineInput): {
+  readonly edits: readonly YamlEdit[];
+  readonly suggestions: readonly string[];
+} {
+  const edits: YamlEdit[] = [];
+  const suggestions: string[] = [];
+  // A node runs one backup at a time, and one that waits for an hour is overdue, so the stacks get different times.
+  const slot = createHash('sha256').update(file).digest().readUInt32BE() % (4 * 60);
+  const [minute, hour] = [slot % 60, 1 + Math.floor(slot / 60)];
+  const schedule = `${minute} ${hour} * * *`;
+  if (settings.schedule === undefined) {
+    if (settings.keep && hasArchives)
+      suggestions.push(`set \`backup.schedule: "${schedule}"\`, which makes \`backup.keep\` remove old archives`);
+    else edits.push({ path: ['backup', 'schedule'], value: schedule });
+  }
+  if (!settings.keep) {
+    const counts = Object.entries(KEEP).map((entry) => entry.join(': '));
+    if (hasArchives || settings.schedule !== undefined)
+      suggestions.push(`set \`backup.keep: { ${counts.join(', ')} }\`; without it, all archives are kept`);
+    else edits.push({ path: ['backup', 'keep'], value: KEEP });
+  }
+  // A drill fails at an `http` action.
+  if (!settings.drill && !hasAction(hooks['test'], 'http'))
+    edits.push({ path: ['backup', 'drill'], value: { schedule: `${minute} ${hour + 4} * * ${slot % 7}` } });
+  if (!setsSafeUpdates && !hasAction(hooks['pre_update'], 'rehearse'))
+    edits.push({ path: ['safeUpdates'], value: 'when-possible' });
+  return { edits, suggestions };
+}
+
+const hasAction = (actions: unknown, name: string): boolean =>
+  Array.isArray(actions)
+    ? actions.some((action) => hasAction(action, name))
+    : isMap(actions) && (name in actions || hasAction(Object.values(actions), name));
+
+export const countKeptArchives = (keep: RetentionPolicy | undefined): number | null =>
+  keep ? Object.values(keep).reduce((sum, count) => sum + count, 0) : null;
