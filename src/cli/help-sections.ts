@@ -18,8 +18,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
       { names: ['apply', 'rehearse'], summary: 'deploy the latest commit, or try it on a copy of the data' },
       'run',
       'reconcile',
-      'rollback',
-      'prune',
+      { names: ['rollback', 'prune'], summary: 'go back to an earlier revision, or remove deleted stacks' },
     ],
   },
   {
@@ -38,6 +37,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
       { names: ['suspend', 'resume'], summary: 'pause or resume deploys and drift repair' },
       { names: ['stack'], summary: 'start, stop, restart, scale or test a stack' },
       { names: ['hooks'], summary: 'show and run hooks, and read their logs' },
+      'protect',
       { names: ['backup', 'backups'], summary: 'back up stacks; list, verify, copy and prune archives' },
       { names: ['vault'], summary: 'store, read, export and import secrets' },
     ],

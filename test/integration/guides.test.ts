@@ -18,6 +18,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
   [TRIAL, 'guides/back-up-a-database.md'],
+  [TRIAL, 'guides/protect-all-stacks.md'],
   [TRIAL, 'guides/roll-back.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],

@@ -69,7 +69,7 @@ const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : [title, ...lines.map(oneLine)].join('\n  ');
 
 function formatRoom({ verdict, freeBytes, backupBytes, retainedBytes, unmeasuredPlaces }: StoreRoom): string {
-  const free = freeBytes === null ? 'it reports no free space' : `${formatSize(freeBytes)} free`;
+  const free = freeBytes === null ? 'it does not report its free space' : `${formatSize(freeBytes)} free`;
   const unmeasured = unmeasuredPlaces > 0 ? ` ${plural(unmeasuredPlaces, 'place')} could not be measured.` : '';
   return `${ROOM[verdict]}: ${free}.\nBefore compression, one backup of each stack takes ${formatSize(backupBytes)}, and retention up to ${formatSize(retainedBytes)}.${unmeasured}`;
 }

@@ -102,7 +102,7 @@ export function classifyPlace(place: PlaceSigns): DataKind {
   if (stacksInside > 1 && writers.every((use) => runs(FILE_PROGRAMS, use))) return 'others';
   if (files.some((file) => DATABASE_FILE.test(file))) return 'database';
   if (isNamed(SETTINGS) || owners.length === 0) return 'data';
-  if (owners.every((use) => isCache(name, use))) return 'cache';
+  if (basename(name) !== 'data' && owners.every((use) => isCache(name, use))) return 'cache';
   if (owners.some((use) => runs(UPLOAD_PROGRAMS, use))) return isNamed(MAYBE_MEDIA) ? 'uploads' : 'data';
   const library = owners.map((use) => findLibraryKind(place, use)).find((kind) => kind !== null);
   if (library) return library;

@@ -1,5 +1,6 @@
 // Decides which backup setting, if any, should name a volume or folder.
 import type { MountCoverage, Verdict } from '../archive/coverage.ts';
+import { isStrictlyWithin } from '../paths.ts';
 import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../spec/backup-selection.ts';
 import { type DataKind, DISPENSABLE, isDispensable } from './classify.ts';
 import { isSystemFolder } from './system-folders.ts';
@@ -44,23 +45,35 @@ export type Decision =
   | { readonly change: 'refuse'; readonly reason: string };
 
 export function decidePlace(place: Place, context: PlaceContext): Decision {
-  const { verdict, kind, location } = place;
+  const { verdict, location } = place;
   if (verdict.status === 'excluded') return { change: 'none' };
   const glob = formatSourceGlob(location);
   const matched = context.places.filter((other) => matchesAnyGlob([glob], other.location));
-  const isWritable = !place.isSecret && /^[^*?\\\u0000-\u001f]{1,200}$/.test(glob);
-  if (isWritable && context.mayExclude && matched.every((other) => mayLeaveOut(other, context)))
+  const isNameable = !place.isSecret && /^[^*?\\\u0000-\u001f]{1,200}$/.test(glob);
+  if (isNameable && context.mayExclude && matched.every((other) => mayLeaveOut(other, context)))
     return { change: 'exclude' };
   if (verdict.status === 'captured')
-    return { change: context.mayExclude && isDispensable(kind) && !place.isListed ? 'suggest-exclusion' : 'none' };
+    return { change: context.mayExclude && isSeparable(place, context) ? 'suggest-exclusion' : 'none' };
   if (!['not-included', 'root-not-allowed'].includes(verdict.reason)) return { change: 'none' };
-  const reason = isWritable ? findRefusal(place, context) : describeName(place);
+  const reason = isNameable ? findRefusal(place, context) : describeName(place);
   return reason === null ? { change: 'include' } : { change: 'refuse', reason };
 }
 
-function mayLeaveOut({ kind, isListed, verdict, isShare, sizeBytes }: Place, { hasBackups }: PlaceContext): boolean {
-  if (!isDispensable(kind) || isListed) return false;
-  return verdict.status !== 'captured' || (!hasBackups && (isShare || (sizeBytes ?? LARGE_BYTES) >= LARGE_BYTES));
+function isSeparable(place: Place, { places }: PlaceContext): boolean {
+  if (!isDispensable(place.kind) || place.isListed) return false;
+  // One payload holds a folder with all the mounts inside it, so an exclusion would take the data below it along.
+  const isNested = places.some(({ source, kind }) => kind !== 'system' && isStrictlyWithin(place.source, source));
+  return (
+    !isNested || places.every(({ source, kind }) => isDispensable(kind) || !isStrictlyWithin(source, place.source))
+  );
+}
+
+function mayLeaveOut(place: Place, context: PlaceContext): boolean {
+  if (!isSeparable(place, context)) return false;
+  if (place.verdict.status !== 'captured') return true;
+  return (
+    !context.hasBackups && place.obstacle === null && (place.isShare || (place.sizeBytes ?? LARGE_BYTES) >= LARGE_BYTES)
+  );
 }
 
 const describeName = ({ isSecret, kind }: Place): string =>
