@@ -10,9 +10,9 @@ const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/operation
 
 await main(async () => {
   const folder = path.resolve(process.argv[2]);
-  // The CLI finds package.json, apps/, schemas/ and the dashboard in dist/ relative to itself. Packages that are not
+  // The CLI finds package.json, apps/, schemas/, deploy/ and the dashboard in dist/ relative to itself. Packages that are not
   // bundled need node_modules.
-  for (const name of ['package.json', 'apps', 'schemas', 'dist', 'node_modules'])
+  for (const name of ['package.json', 'apps', 'schemas', 'deploy', 'dist', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
   const entries = process.argv.slice(3);
   await bundleProgram(entries.length > 0 ? entries : ENTRIES, path.join(folder, 'bundle'));

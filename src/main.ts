@@ -70,6 +70,7 @@ async function main(): Promise<number> {
     surveyEngines: async (flags, signal) =>
       (await import('./bootstrap/survey-engines.ts')).surveyEngines(flags, signal),
     newHost: () => import('./bootstrap/new-host/restore-controller.ts'),
+    setupHost: async (...args) => (await import('./bootstrap/setup/open-host.ts')).openSetupHost(...args),
     bundled: async () => readBundledApps(),
     env: process.env,
     connect: async (server) => (await import('./bootstrap/remote.ts')).connectToServer(server),

@@ -65,6 +65,7 @@ const TIER_EXCEPTIONS = [
 
 /** Libraries that only the listed folders may import. */
 const CONFINED: Record<string, readonly string[]> = {
+  '@clack': ['cli/commands/setup'],
   pino: ['cli'],
   hono: ['server'],
   '@hono': ['server'],
@@ -135,6 +136,7 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/git/clone/',
     'adapters/payload/archived-files.ts',
     'bootstrap/new-host/',
+    'bootstrap/setup/',
     'cli/commands/fleet/init.ts',
   ],
 };

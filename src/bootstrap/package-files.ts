@@ -1,4 +1,4 @@
-// Reads the files that ship with Windlass: its version, the app catalog and the dashboard.
+// Reads the files that ship with Windlass: its version, the app catalog, the unit and the dashboard.
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,6 +22,8 @@ export function readBundledApps(): Readonly<Record<string, string>> {
   }
   return texts;
 }
+
+export const readPackagedUnit = (): string => readFileSync(join(findPackageRoot(), 'deploy/windlass.service'), 'utf8');
 
 export const findDashboardDirectory = (): string => join(findPackageRoot(), 'dist', 'dashboard');
 

@@ -37,6 +37,7 @@ export interface CliOptions extends AddressSources {
   readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly surveyEngines?: CommandContext['surveyEngines'];
   readonly newHost?: CommandContext['newHost'];
+  readonly setupHost?: CommandContext['setupHost'];
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   /** Supplies WINDLASS_SERVER and the credentials for it. */
   readonly env?: Environment;
@@ -94,6 +95,8 @@ async function runCommand(options: CliOptions): Promise<number> {
       ...(options.checkout ? { checkout: options.checkout } : {}),
       ...(options.surveyEngines ? { surveyEngines: options.surveyEngines } : {}),
       ...(options.newHost ? { newHost: options.newHost } : {}),
+      ...(options.setupHost ? { setupHost: options.setupHost } : {}),
+      runCommand: (argv, env) => runCommand({ ...options, argv, env: { ...options.env, ...env } }),
       env: options.env ?? {},
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },

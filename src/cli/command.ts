@@ -6,6 +6,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { BootstrapInput, BootstrapResult, KitCheck } from '../app/self-backup/report.ts';
+import type { SetupHost } from '../app/setup/setup-host.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import type { EngineSurvey } from '../core/init/engine-projects.ts';
 import { parseDuration } from '../core/spec/duration.ts';
@@ -83,6 +84,9 @@ export interface NewHost {
 export interface CommandContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly newHost?: () => Promise<NewHost>;
+  readonly setupHost?: (flags: Flags, clone: Clone | null, signal: AbortSignal) => Promise<SetupHost>;
+  /** Runs another command line in this process, with further variables, and returns its exit code. */
+  runCommand(argv: readonly string[], env?: CommandContext['env']): Promise<number>;
   readonly io: Io;
   readonly flags: Flags;
   readonly args: readonly string[];

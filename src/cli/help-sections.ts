@@ -10,7 +10,14 @@ export interface HelpSection {
 
 /** The help lists all other commands by name only, so that it fits on one screen. */
 export const HELP_SECTIONS: readonly HelpSection[] = [
-  { title: 'Set up', rows: ['init', 'validate', 'doctor'] },
+  {
+    title: 'Set up',
+    rows: [
+      { names: ['init', 'setup'], summary: 'declare the projects here, then run them as a service' },
+      'validate',
+      'doctor',
+    ],
+  },
   {
     title: 'Deploy',
     rows: [

@@ -71,6 +71,11 @@ export class Io implements Painter {
     return Boolean(this.#in.isTTY) && Boolean(this.#err.isTTY);
   }
 
+  /** The streams for a prompt library. Nothing that is written there is redacted. */
+  get terminal(): { readonly input: NodeJS.ReadStream; readonly output: NodeJS.WriteStream } {
+    return { input: this.#in, output: this.#err };
+  }
+
   /** The width of stdout in columns. It is infinite for a pipe, so that nothing is truncated. */
   get width(): number {
     return this.#out.isTTY ? (this.#out.columns ?? 100) : Number.POSITIVE_INFINITY;

@@ -32,6 +32,7 @@ import * as approval from './commands/requests/approve.ts';
 import { command as requests } from './commands/requests/list.ts';
 import * as request from './commands/requests/request.ts';
 import { command as standby } from './commands/requests/standby.ts';
+import { command as setup } from './commands/setup/setup.ts';
 import { command as acknowledge } from './commands/stack/acknowledge.ts';
 import * as stack from './commands/stack/lifecycle.ts';
 import { command as resume } from './commands/stack/resume.ts';
@@ -65,6 +66,7 @@ import * as vault from './commands/vault/vault.ts';
 
 export const COMMANDS: readonly Command[] = [
   init,
+  setup,
   validate,
   render,
   plan,

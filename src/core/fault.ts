@@ -448,6 +448,10 @@ export const FAULTS = {
     help: 'leave this controller off. To return to this host, stop the other one, move the files of the state directory away except `archives` and `stacks`, and run `windlass bootstrap FILE`',
   },
   NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
+  SETUP_FAILED: {
+    retry: 'manual',
+    help: 'correct the cause, and run `windlass setup` again; it continues where it stopped',
+  },
   USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;
 

@@ -133,6 +133,8 @@ it('deploys a stack with a mounted file, follows a commit, backs up and stops cl
   const windlass = (...args: string[]) => compose('exec', '-T', 'controller', 'windlass', ...args);
   const { archive } = JSON.parse(windlass('backup', stack, '-o', 'json'));
   expect(windlass('backups', 'show', archive, '-o', 'json').match(/"way": ?"helper-container"/g)).toHaveLength(2);
+  const kit = docker('exec', `${name}-controller-1`, 'windlass', 'recovery-kit', '/root/kit.age');
+  expect(kit.stderr).toContain('PATH_NOT_DURABLE');
   compose('stop');
   expect(docker('inspect', '--format', '{{.State.ExitCode}}', `${name}-controller-1`).stdout.trim()).toBe('0');
 });

@@ -1,5 +1,6 @@
 // Opens the S3 or SFTP archive store that windlass.yaml configures. Credentials, certificates and known hosts are read
 // on first use, and credentials are re-read later. Secrets are registered with the redactor before they are used.
+import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { ResticLocation } from '../../core/archive/payload.ts';
@@ -13,6 +14,7 @@ import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { ENCRYPTED_RESTIC } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
+import { SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
 import type { S3Credentials } from './s3/s3-credentials.ts';
 import { S3Objects } from './s3/s3-objects.ts';
@@ -50,6 +52,23 @@ export function openRemoteStore(
   });
   if (encryption === null) return { store, encryption, repositories: [openRemoteFiles(current)] };
   return { store, encryption, repositories: [openRemoteFiles(current, ENCRYPTED_RESTIC), openRemoteFiles(objects)] };
+}
+
+/** Throws unless this controller can list the store, and write and delete in it. It creates no key. */
+export async function probeRemoteStore(
+  config: S3StoreLocation | SftpStoreLocation,
+  deps: RemoteStoreDependencies,
+): Promise<void> {
+  const { store } = openRemoteStore(config, deps);
+  await store.list().finally(() => store.close());
+  const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
+  const key = SMALL_TEMP_FOLDER + randomUUID();
+  try {
+    await objects.write(key, Buffer.from('test'));
+    await objects.remove(key);
+  } finally {
+    await objects.close();
+  }
 }
 
 function openSftpObjects(config: SftpStoreLocation, deps: RemoteStoreDependencies): SftpObjects {

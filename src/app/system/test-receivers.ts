@@ -31,19 +31,21 @@ export async function testReceivers(
   }
   return Promise.all(
     selected.map(async (receiver) => {
-      const notification: Notification = {
-        id: randomUUID(),
-        time: new Date(deps.clock.nowMs()).toISOString(),
-        level: 'info',
-        status: 'notice',
-        topic: 'test',
-        reason: 'Test',
-        title: 'Test message from Windlass',
-        message: `The receiver ${receiver.name} works. This message was sent by \`windlass notify test\`.`,
-      };
+      const notification = createTestMessage(receiver.name, deps.clock.nowMs(), '`windlass notify test`');
       const result = await receiver.send(notification, call.signal);
       const error = result.outcome === 'delivered' ? (result.warning ?? null) : result.detail;
       return { name: receiver.name, kind: receiver.kind, ok: error === null, error };
     }),
   );
 }
+
+export const createTestMessage = (receiver: string, nowMs: number, command: string): Notification => ({
+  id: randomUUID(),
+  time: new Date(nowMs).toISOString(),
+  level: 'info',
+  status: 'notice',
+  topic: 'test',
+  reason: 'Test',
+  title: 'Test message from Windlass',
+  message: `The receiver ${receiver} works. This message was sent by ${command}.`,
+});

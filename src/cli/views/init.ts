@@ -200,6 +200,7 @@ export function formatNextCommands(folder: string, uncommitted: readonly string[
     ...(uncommitted.length > 0 ? [commit] : []),
     ...(needsConfig ? ['windlass nodes   # after you have edited windlass.yaml'] : []),
     'windlass apply --source . --overlay .',
+    'windlass setup     # runs the controller as a service; use sudo for a system service',
     'windlass protect   # proposes backups for the deployed stacks',
   ].join('\n  ');
 }

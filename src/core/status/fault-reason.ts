@@ -141,6 +141,7 @@ export const FAULT_REASONS = {
   FORGE_RATE_LIMITED: 'Failed',
   FORGE_DENIED: 'Failed',
   FORGE_REFUSED: 'Failed',
+  SETUP_FAILED: 'Failed',
   USAGE: 'Failed',
 } as const satisfies Record<FaultCode, Reason>;
 

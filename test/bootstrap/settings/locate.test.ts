@@ -1,7 +1,7 @@
 // Commands find the controller's settings from any folder, and `doctor` and `run --check` explain what is wrong with them.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import * as fs from 'node:fs';
+import fs from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

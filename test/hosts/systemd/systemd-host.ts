@@ -1,6 +1,6 @@
 // A Debian host that boots systemd in its own namespaces, with Docker, sshd and Windlass. It has no route out.
-import { execFile } from 'node:child_process';
-import * as fs from 'node:fs';
+import { type ChildProcess, execFile } from 'node:child_process';
+import fs from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { PROGRAM } from '../../program.ts';
 import { killHostProcesses, saveImages } from '../host.ts';
@@ -24,6 +24,8 @@ export interface ShellOptions {
   readonly user?: string;
   /** Default: the user's home. */
   readonly cwd?: string;
+  /** Runs the script on a terminal, and types each reply once the output has its question. */
+  readonly replies?: readonly (readonly [question: string, reply: string])[];
 }
 
 export async function startSystemdHost(options: SystemdHostOptions = {}): Promise<SystemdHost> {
@@ -50,13 +52,15 @@ export class SystemdHost {
       '/etc/resolv.conf': 'nameserver 127.0.0.1\n',
     };
     for (const [path, text] of Object.entries({ ...defaults, ...files })) saveFile(upper + path, text);
+    // It provides a terminal, and needs only the C library.
+    fs.cpSync('/usr/bin/script', join(upper, 'usr/local/bin/script'));
     this.#mounts = packageDirectory ? linkPackage(upper, packageDirectory) : copyProgram(upper);
   }
 
   /** Runs a bash script that stops at its first failure. `output` has both streams. */
   attempt(
     script: string,
-    { user = 'root', cwd }: ShellOptions = {},
+    { user = 'root', cwd, replies }: ShellOptions = {},
   ): Promise<{ readonly exitCode: number; readonly stdout: string; readonly output: string }> {
     const home = user === 'root' ? '/root' : `/home/${user}`;
     const [program = '', ...args] = [
@@ -64,12 +68,19 @@ export class SystemdHost {
       ...['nsenter', '--target', String(this.#initPid), '-m', '-u', '-i', '-n', '-p', '-C', '-r', '-w'],
       ...['/usr/bin/setpriv', '--reuid', user, '--regid', user, '--init-groups'],
       ...['/usr/bin/env', '-i', `--chdir=${cwd ?? home}`, `HOME=${home}`, `USER=${user}`, `PATH=${PATH}`],
-      ...['bash', '-ec', `export XDG_RUNTIME_DIR=/run/user/$UID\n${script}`],
+      ...(replies ? ['SHELL=/bin/bash', 'TERM=xterm', 'script', '/dev/null', '-qec'] : ['bash', '-c']),
+      `set -e; export XDG_RUNTIME_DIR=/run/user/$UID; ${replies ? 'stty cols 200 rows 50' : ''}\n${script}`,
     ];
     return new Promise((done) => {
-      execFile(program, args, { timeout: COMMAND_MS, maxBuffer: 64 * 1024 * 1024 }, (error, stdout, stderr) =>
-        done({ exitCode: error ? Number(error.code) || 1 : 0, stdout, output: stdout + stderr }),
-      ).stdin?.end();
+      const child = execFile(
+        program,
+        args,
+        { timeout: COMMAND_MS, maxBuffer: 64 * 1024 * 1024 },
+        (error, stdout, stderr) =>
+          done({ exitCode: error ? Number(error.code) || 1 : 0, stdout, output: stdout + stderr }),
+      );
+      if (replies) typeReplies(child, [...replies]);
+      else child.stdin?.end();
     });
   }
 
@@ -147,6 +158,16 @@ export class SystemdHost {
   }
 }
 
+function typeReplies({ stdin, stdout }: ChildProcess, replies: (readonly [string, string])[]): void {
+  let screen = '';
+  stdout?.on('data', (text: string) => {
+    screen += text;
+    if (replies[0] === undefined || !screen.includes(replies[0][0])) return;
+    screen = '';
+    stdin?.write(`${replies.shift()?.[1]}\r`);
+  });
+}
+
 function findUnifiedHierarchy(): string {
   const path = /^\S+ (\S+) cgroup2 /m.exec(readIfExists('/proc/self/mounts'))?.[1];
   if (path === undefined) throw new Error('systemd needs cgroup2, which this machine has not mounted');
@@ -160,7 +181,6 @@ function saveFile(path: string, text: string, mode = 0o644): void {
 
 /** Returns the source and target of the mount that completes the install. */
 function linkPackage(upper: string, directory: string): readonly string[] {
-  fs.mkdirSync(join(upper, 'usr/local/bin'), { recursive: true });
   fs.symlinkSync('../lib/node_modules/windlass/dist/main.js', join(upper, 'usr/local/bin/windlass'));
   return [directory, '/usr/local/lib/node_modules/windlass'];
 }

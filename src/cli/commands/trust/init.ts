@@ -13,7 +13,9 @@ import { formatDetailRow } from '../../views/approval.ts';
 import { openTrustRemote, publishTrustChange, shortenBranch, trustPublishFlags } from './publish-trust.ts';
 
 const MAX_KEY_BYTES = 256 * 1024;
-const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
+export const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
+
+export const chooseThreshold = (admins: number): number => Math.min(2, admins);
 
 export const init: Command = {
   path: ['trust', 'init'],
@@ -41,7 +43,7 @@ export const init: Command = {
   async run(context) {
     const { io, json, flags } = context;
     const admins = await readAdmins(flags);
-    const threshold = countFlag(flags, 'threshold', Math.min(2, admins.length));
+    const threshold = countFlag(flags, 'threshold', chooseThreshold(admins.length));
     if (threshold < 1 || threshold > admins.length)
       throw new UsageError(`--threshold takes 1 to ${admins.length}, the number of admins, not ${threshold}`);
     const environment = textFlag(flags, 'environment') ?? 'production';

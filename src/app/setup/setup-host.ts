@@ -1,0 +1,78 @@
+// What `windlass setup` needs of the host. Only the methods from `write` on change anything.
+import type { Variables } from '../../core/self-backup/contents.ts';
+import type { Draft } from '../../core/setup/draft.ts';
+
+export interface FoundInstallation {
+  readonly settingsPath: string;
+  /** Absent if there are no settings yet. */
+  readonly text: string | undefined;
+  /** A windlass.yaml in the checkout, whose content moves to `settingsPath`. */
+  readonly movedFrom: string | null;
+  readonly workDir: string;
+  readonly stateDir: string;
+  /** Whether a commit has been accepted in the state directory. */
+  readonly isUsed: boolean;
+  /** What the state remembers. */
+  readonly overlay: string | null;
+  readonly kitPath: string | null;
+}
+
+/** How the checkout's HEAD relates to the branch that the controller will follow. */
+export type CheckoutPosition = 'level' | 'ahead' | 'behind' | 'diverged';
+
+export interface ServicePlan {
+  readonly path: string;
+  /** The unit to write, or null if it stays. */
+  readonly unit: string | null;
+  /** The installed unit differs, but was edited by hand. */
+  readonly isKept: boolean;
+  readonly isEnabled: boolean;
+  readonly isActive: boolean;
+}
+
+export interface ControllerCondition {
+  readonly isRunning: boolean;
+  /** It has loaded the settings as they are now. */
+  readonly isCurrent: boolean;
+  readonly isKitCurrent: boolean;
+}
+
+export interface SetupHost {
+  readonly found: FoundInstallation;
+  /** The home folder of the checkout's owner. */
+  readonly home: string;
+  /** Returns null if the file does not exist. */
+  readFile(path: string): Promise<string | null>;
+  /** Registers a secret for redaction. */
+  hide(value: string): void;
+  parseSource(url: string): {
+    readonly kind: 'http' | 'ssh' | 'git' | 'local';
+    /** Without the login. */
+    readonly url: string;
+    readonly login?: { readonly username: string; readonly password: string };
+  };
+  /** Lists the variables of this shell that the service needs, and does not have yet. */
+  listNewVariables(draft: Draft): Variables;
+  /** Throws if the settings are invalid, or if a file of the draft exists with other content. */
+  validate(draft: Draft): Promise<void>;
+  /** Fetches as the service will. Without a commit to compare, the result is `level`. */
+  testSource(draft: Draft, head: string | null): Promise<CheckoutPosition>;
+  testAddress(listen: string, former: string | undefined): Promise<void>;
+  /** Sends a message. */
+  testReceiver(draft: Draft, name: string): Promise<void>;
+  /** Lists the store, and writes and deletes a file there. */
+  testReplica(draft: Draft, name: string): Promise<void>;
+  testKit(path: string, recipients: readonly string[]): Promise<void>;
+  inspectController(): Promise<ControllerCondition>;
+  planService(): Promise<ServicePlan>;
+
+  /** It can be called again for a later draft. Afterwards, this process runs in the service's folder. */
+  write(draft: Draft, variables?: Variables): Promise<void>;
+  /** Runs `trust init` as the checkout's owner. */
+  commitPolicy(keys: readonly { readonly name: string; readonly text: string }[], ref: string): Promise<void>;
+  /** Pushes as the checkout's owner, and never by force. */
+  push(draft: Draft, remote: string, ref: string): Promise<void>;
+  /** Returns once the controller runs with the settings, and has accepted a commit. */
+  startService(plan: ServicePlan, needsRestart: boolean): Promise<void>;
+  close(): void;
+}

@@ -1,0 +1,113 @@
+// Takes the repository, the overlay and the state from where `windlass setup` runs, and asks for git's credentials.
+import { resolve } from 'node:path';
+import type { CheckoutPosition } from '../../../app/setup/setup-host.ts';
+import { Fault } from '../../../core/fault.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { NONE } from './answers.ts';
+import { addKnownHosts, type Interview } from './interview.ts';
+
+/** The deployed branch, which the checkout has checked out. */
+export interface Branch {
+  readonly ref: string;
+  readonly position: CheckoutPosition;
+  /** Where to push. Null if the controller reads the checkout itself. */
+  readonly remote: string | null;
+}
+
+/** A shorter user name without a password is not a token. */
+const MIN_TOKEN_LENGTH = 16;
+
+export async function addPlaces({ host: { found }, answers, clone, env, draft }: Interview): Promise<void> {
+  const { config } = draft;
+  const addPath = (key: 'state' | 'overlay', path: string): void => {
+    if (config[key] === undefined || resolve(found.workDir, config[key]) !== path) draft.add([key], path);
+  };
+  // The service of a user may have another default than their shell.
+  if (found.stateDir !== '/var/lib/windlass' || config.state !== undefined) addPath('state', found.stateDir);
+  const named = answers.flag('overlay') ?? env['WINDLASS_OVERLAY'];
+  // An overlay would move the relative mounts of stacks that were deployed without one.
+  const implied = found.isUsed || config.sources ? found.overlay : clone?.folder;
+  if (named) addPath('overlay', named === NONE ? NONE : resolve(named));
+  else if (implied && (config.overlay ?? config.nodes?.['local']?.overlay) === undefined) addPath('overlay', implied);
+  const [engine, settle] = [answers.flag('host'), answers.flag('settle')];
+  if (engine) draft.add(['nodes', 'local', 'host'], engine);
+  if (settle) draft.add(['reconcile', 'settle'], /^\d+$/.test(settle) ? `${settle}s` : settle);
+  if (config.images?.removePulled === undefined) draft.add(['images', 'removePulled'], true);
+}
+
+/** Returns null unless the deployed branch is checked out here. */
+export async function askSource(interview: Interview): Promise<Branch | null> {
+  const { host, answers, clone, env, draft } = interview;
+  const [declared] = draft.config.sources ?? [];
+  const [head, remote] = [await clone?.head(), await clone?.remote(answers.flag('remote'))];
+  const named = answers.flag('source') ?? (env['WINDLASS_SOURCE'] || undefined);
+  const url = named ?? declared?.url ?? remote?.url;
+  if (url === undefined)
+    throw new UsageError(
+      `${clone ? 'this checkout has no remote' : 'this is not a git checkout'}\n  help     run this in a checkout of your repository, or name that with --source`,
+    );
+  const source = host.parseSource(url);
+  const isNew = url !== declared?.url;
+  if (isNew) draft.add(['sources', 0, 'url'], source.url);
+  const ref = answers.flag('ref') ?? (declared ? declared.ref : head?.branch?.replace('refs/heads/', ''));
+  if (ref !== undefined) draft.add(['sources', 0, 'ref'], ref);
+  else if (head && !declared) throw new UsageError('no branch is checked out\n  help     switch to one, or pass --ref');
+
+  const deployed = ref ?? draft.config.trust?.anchor?.ref ?? 'main';
+  const branch = head?.branch && [deployed, `refs/heads/${deployed}`].includes(head.branch) ? head.branch : null;
+  if (branch) await requireCommittedFleet(interview, head?.commit ?? null);
+  if (source.kind === 'http') await addLogin(interview, isNew ? source.login : undefined);
+  if (source.kind === 'ssh') await addSshAccess(interview, declared === undefined);
+  const test = () => host.testSource(draft, branch && (head?.commit ?? null));
+  const position = await test().catch(async (error: unknown) => {
+    const needsToken = source.kind === 'http' && draft.config.sources?.[0]?.passwordFile === undefined;
+    if (!needsToken || !(error instanceof Fault && error.code === 'GIT_AUTH')) throw error;
+    await addToken(interview);
+    const username = await answers.text('git-user', 'Its user name, if the server needs one', '');
+    if (username) draft.replace(['sources', 0, 'username'], username);
+    return await test();
+  });
+  if (position === 'diverged')
+    throw new UsageError(
+      `this checkout and ${source.url} have different commits\n  help     run \`git pull --no-rebase\` first`,
+    );
+  interview.pass('source', `${source.url} can be read`);
+  const isOfRemote = remote && (declared ? !named : remote.url === url);
+  const target = source.url === clone?.folder ? null : isOfRemote ? remote.name : source.url;
+  return branch ? { ref: branch, position, remote: target } : null;
+}
+
+/** Without the files of `init`, the controller would also deploy the projects that those leave out. */
+async function requireCommittedFleet({ clone, host }: Interview, commit: string | null): Promise<void> {
+  if (commit === null) throw new UsageError('this checkout has no commit\n  help     run `windlass init`, and commit');
+  if ((await host.readFile(`${clone?.folder}/fleet.yaml`)) !== null && !(await clone?.file(commit, 'fleet.yaml')))
+    throw new UsageError('fleet.yaml is not committed\n  help     commit the files that `windlass init` wrote');
+}
+
+async function addToken({ answers, draft }: Interview, given?: string): Promise<void> {
+  const token = given ?? (await answers.secret('git-token-file', 'Token that may read the repository'));
+  draft.add(['sources', 0, 'passwordFile'], draft.addFile('git-token', token));
+}
+
+/** The login in a remote's URL moves to a file. */
+async function addLogin(interview: Interview, { username = '', password = '' } = {}): Promise<void> {
+  const { answers, draft } = interview;
+  const isTokenName = ['', 'x-oauth-basic'].includes(password) && username.length >= MIN_TOKEN_LENGTH;
+  const name = answers.flag('git-user') ?? (isTokenName ? '' : username);
+  if (name) draft.add(['sources', 0, 'username'], name);
+  if (answers.flag('git-token-file')) await addToken(interview);
+  else if (isTokenName || password) await addToken(interview, isTokenName ? username : password);
+}
+
+/** The service has no agent, and a recovery kit holds only a key that the settings name. */
+async function addSshAccess(interview: Interview, isNew: boolean): Promise<void> {
+  const { answers, draft } = interview;
+  if (!isNew && !answers.flag('git-key-file')) return;
+  const key = await answers.file(
+    'git-key-file',
+    'File with an SSH key that may read the repository, without a passphrase',
+  );
+  draft.add(['sources', 0, 'sshKeyFile'], draft.addFile('git-key', key));
+  if (draft.config.sources?.[0]?.knownHostsFile === undefined || answers.flag('known-hosts-file'))
+    draft.add(['sources', 0, 'knownHostsFile'], await addKnownHosts(interview, 'git-known-hosts'));
+}

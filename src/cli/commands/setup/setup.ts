@@ -1,0 +1,56 @@
+// `windlass setup`: turns a checkout into a running service.
+import type { Command, Flag } from '../../command.ts';
+
+const answer = (value: string, help: string): Flag => ({ type: 'string', value, help });
+
+const QUESTIONS: Readonly<Record<string, Flag>> = {
+  remote: answer('NAME', "the checkout's remote to follow; default: origin, or the only one"),
+  'git-token-file': answer('FILE', 'the token for an HTTP remote'),
+  'git-user': answer('NAME', 'the user of that token, if the server needs one'),
+  'git-key-file': answer('FILE', 'the private key for an SSH remote'),
+  'known-hosts-file': answer('FILE', 'the host keys for git and SFTP; default: ~/.ssh/known_hosts'),
+  dashboard: answer('HOST:PORT', 'where the dashboard listens, or none; default: 127.0.0.1:8470'),
+  notify: answer('KIND', 'where alerts go: webhook, slack, discord, ntfy, apprise, email or none'),
+  'notify-url-file': answer('FILE', "the receiver's URL"),
+  'notify-url': answer('URL', 'the mail server, or a URL that is no secret'),
+  'notify-token-file': answer('FILE', "ntfy's token, or the mail server's password"),
+  'notify-to': answer('ADDRESS', 'the recipient of the e-mails'),
+  'notify-from': answer('ADDRESS', 'their sender; default: the recipient'),
+  'notify-user': answer('NAME', 'the user for the mail server'),
+  offsite: answer(
+    'URL',
+    'the store for copies: https://HOST/BUCKET[/PREFIX], s3://BUCKET[/PREFIX], sftp://USER@HOST/PATH, a folder or none',
+  ),
+  'offsite-credentials-file': answer(
+    'FILE',
+    'the lines AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…, or the private key for SFTP',
+  ),
+  'offsite-region': answer('NAME', 'the region of the bucket'),
+  approver: {
+    ...answer('NAME=FILE', 'who approves restores, and their public key, or none; may be repeated'),
+    multiple: true,
+  },
+  policy: answer('SHA256', 'trust the first policy that is already in the repository, if it has this digest'),
+  kit: answer('FILE', 'the recovery kit, or none; default: the last one, or ~/windlass-kit.age'),
+  'passphrase-file': answer('FILE', "the kit's passphrase; also WINDLASS_KIT_PASSPHRASE"),
+  recipient: { ...answer('AGE1…', 'encrypt the kit to this age key instead; may be repeated'), multiple: true },
+};
+
+export const command: Command = {
+  path: ['setup'],
+  summary: 'turn this checkout into a running service',
+  details:
+    'Asks for what no flag answers, tests each answer and shows its changes. Then it writes windlass.yaml, commits the first policy, pushes the branch, takes the stacks over, writes the recovery kit and starts the systemd service. Run it again to add what you left out, or after a change of the settings. It never replaces a key or a trust anchor.',
+  usage: '',
+  example: 'windlass setup --approver anna=anna.pub',
+  arity: [0, 0],
+  outputs: [],
+  drains: true,
+  flags: {
+    ...QUESTIONS,
+    'no-service': { type: 'boolean', help: 'deploy nothing, and install no service' },
+    'dry-run': { type: 'boolean', help: 'only test the answers and show the changes' },
+    yes: { type: 'boolean', short: 'y', help: 'ask nothing: take the defaults, and make the changes' },
+  },
+  run: async (context) => (await import('./run-setup.ts')).runSetup(context, Object.keys(QUESTIONS)),
+};

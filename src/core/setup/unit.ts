@@ -1,0 +1,49 @@
+// Fits the packaged systemd unit to an installation.
+import { dirname } from 'node:path';
+import { UsageError } from '../usage-error.ts';
+
+export interface UnitOptions {
+  readonly settingsPath: string;
+  readonly workDir: string;
+  /** False for the service of a user. */
+  readonly isSystem: boolean;
+  /** The words that start Windlass, if it is not in the search path. */
+  readonly command: readonly string[] | null;
+  /** The folders of programs that systemd would not find. */
+  readonly extraPath: readonly string[];
+}
+
+export const SYSTEMD_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
+
+/** What only the units of earlier releases, or of another install of Node.js, have. */
+const OUTDATED_LINE = /^(?:Description=.*|Restart=on-failure|RestartSec=5s|Environment=PATH=\S+)$/;
+
+export function renderUnit(packaged: string, options: UnitOptions): string {
+  const { settingsPath, workDir, isSystem, command, extraPath } = options;
+  const unsafe = [settingsPath, workDir, ...(command ?? []), ...extraPath].find((path) => /[\s"'\\$%;]/.test(path));
+  if (unsafe !== undefined)
+    throw new UsageError(
+      `the service cannot use ${unsafe}\n  help     choose a path without spaces, quotes, $, % or ;, or pass --no-service`,
+    );
+  const variables = [
+    ...(extraPath.length > 0 ? [`PATH=${[...extraPath, ...SYSTEMD_PATH].join(':')}`] : []),
+    // The installed command sets this itself.
+    ...(command ? ['UV_THREADPOOL_SIZE=16'] : []),
+  ].map((variable) => `Environment=${variable}\n`);
+  const unit = packaged
+    .replaceAll('/etc/windlass/windlass.yaml', settingsPath)
+    .replaceAll('/usr/bin/env windlass', command?.join(' ') ?? '$&')
+    .replace('EnvironmentFile=-/etc/windlass', `${variables.join('')}EnvironmentFile=-${dirname(settingsPath)}`)
+    .replace('WorkingDirectory=/etc/windlass', `WorkingDirectory=${workDir}`);
+  if (isSystem) return unit;
+  return unit
+    .replace(/^(?:#.*\n)?(?:User|StateDirectory\w*|RuntimeDirectory)=.*\n/gm, '')
+    .replaceAll('network-online.target ', '')
+    .replace('multi-user.target', 'default.target');
+}
+
+/** Whether replacing the installed unit would lose a line that its owner wrote. */
+export const hasOwnLines = (installed: string, wanted: string): boolean =>
+  installed
+    .split('\n')
+    .some((line) => !line.startsWith('#') && !OUTDATED_LINE.test(line) && !wanted.split('\n').includes(line));

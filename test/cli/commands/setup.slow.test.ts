@@ -1,0 +1,145 @@
+// `windlass setup --no-service` on a real checkout, git server and receiver. test/release covers the prompts and systemd.
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
+import { deriveAgeRecipient, generateAgeIdentity } from '../../../src/adapters/vault/age.ts';
+import { openApp } from '../../../src/bootstrap/open-app.ts';
+import { openSetupHost } from '../../../src/bootstrap/setup/open-host.ts';
+import { type GitServer, serve } from '../../adapters/git/fixture.ts';
+import { PROGRAM } from '../../program.ts';
+import { findServerProgram, freePort, MINIO_KEYS, startMinio } from '../../servers.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
+import { SigningFixture } from '../signing-fixture.ts';
+
+const TOKEN = 'a-token-for-the-git-server';
+let people: SigningFixture;
+let server: GitServer;
+
+// Setup starts its own program for `trust init`.
+process.argv[1] = PROGRAM;
+
+function setUp(...args: string[]) {
+  const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
+  return people.windlass(['setup', '--yes', '--no-service', '--kit=none', '--dashboard=none', ...places, ...args], {
+    installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}), setupHost: openSetupHost },
+  });
+}
+
+function save(name: string, text: string): string {
+  fs.writeFileSync(people.file(name), text);
+  return people.file(name);
+}
+
+const read = (name: string): string => fs.readFileSync(people.file(name), 'utf8');
+const readSettings = () => parse(read('etc/windlass.yaml'));
+const readAll = (): string[] => fs.readdirSync(people.file('etc')).map((name) => read(`etc/${name}`));
+const approver = (name: string): string => `--approver=${name}=${people.file(`${name}.pub`)}`;
+const inRemote = (...args: string[]): string => people.sh('git', '-C', 'remote.git', ...args);
+
+beforeEach(async () => {
+  people = new SigningFixture();
+  people.commitFile('README.md', 'a fleet');
+  people.sh('git', 'clone', '-q', '--bare', '-c', 'http.receivepack=true', people.fleet, 'remote.git');
+  server = await serve(people.folder);
+  people.git('remote', 'add', 'origin', `${server.url}/remote.git`);
+});
+afterEach(async () => {
+  await server.close();
+  people.close();
+});
+
+it('sets everything up from flags, can be repeated, and replaces neither a key nor the anchor', async () => {
+  server.options = { authorization: `Basic ${btoa(`x-access-token:${TOKEN}`)}` };
+  let messages = 0;
+  const receiver = createServer((_request, response) => response.end(String(++messages))).listen(0, '127.0.0.1');
+  onTestFinished(() => void receiver.close());
+  await once(receiver, 'listening');
+  const flags = [
+    `--git-token-file=${save('token', TOKEN)}`,
+    `--dashboard=${await freePort()}`,
+    '--notify=webhook',
+    `--notify-url-file=${save('url', `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`)}`,
+    `--offsite=${people.file('offsite')}`,
+    `--kit=${people.file('kit.age')}`,
+    `--recipient=${await deriveAgeRecipient(await generateAgeIdentity())}`,
+  ];
+  expect(await setUp(...flags, approver('anna'), '--dry-run')).toMatchObject({ code: 0 });
+  expect(['etc', 'state', 'offsite', 'fleet/trust'].map(people.file).filter(fs.existsSync)).toEqual([]);
+
+  const { code, out, err } = await setUp(...flags, approver('anna'));
+  expect(code, err).toBe(0);
+  expect(out + err + read('etc/windlass.yaml')).not.toContain(TOKEN);
+  expect(readSettings()).toMatchObject({ overlay: people.fleet, images: { removePulled: true } });
+  expect(inRemote('show', 'main:trust/anchor.yaml')).toContain(readSettings().trust.anchor.policy);
+  const before = [...readAll(), read('kit.age')];
+
+  expect(await setUp(...flags, approver('anna'))).toMatchObject({ code: 0, out: 'Nothing to change.\n' });
+  expect((await setUp(...flags, approver('mallory'))).code).toBe(3);
+  expect((await setUp(...flags, `--notify-url-file=${save('other', server.url)}`)).code).toBe(3);
+  expect([...readAll(), read('kit.age')]).toEqual(before);
+  expect(messages).toBe(2);
+});
+
+it('writes nothing if an answer fails its test', async () => {
+  for (const flags of [
+    [`--dashboard=${new URL(server.url).port}`],
+    ['--notify=slack', `--notify-url=${server.url}/missing`],
+    [`--offsite=${people.file('anna.pub/store')}`],
+    ['--offsite-region=unused'],
+    [`--approver=anna=${people.file('anna')}`],
+    [`--kit=${people.file('kit.age')}`],
+    [`--kit=${people.file('kit.age')}`, `--recipient=age1${'q'.repeat(58)}`],
+    [`--config=${people.pathInClone('windlass.yaml')}`],
+  ])
+    expect((await setUp(...flags)).err, flags.join(' ')).toMatch(/error\[(?!BUG)/);
+  server.options = { authorization: 'another' };
+  expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).err).toContain('GIT_AUTH');
+  expect(fs.existsSync(people.file('etc'))).toBe(false);
+});
+
+it('keeps existing settings, takes the token out of the URL, and continues after a refused push', async () => {
+  const own = 'apiVersion: windlass/v1\nkind: Controller\nimages: { removePulled: false } # a slow line\n';
+  fs.mkdirSync(people.file('etc'));
+  save('etc/windlass.yaml', own);
+  people.git('remote', 'set-url', 'origin', `${server.url.replace('//', `//anna:${TOKEN}@`)}/remote.git`);
+  people.commitFile('notes', 'not pushed');
+  inRemote('config', 'http.receivepack', 'false');
+  expect((await setUp()).err).toContain('SETUP_FAILED');
+  inRemote('config', 'http.receivepack', 'true');
+  expect((await setUp()).code).toBe(0);
+  expect(inRemote('rev-parse', 'main')).toBe(people.git('rev-parse', 'HEAD'));
+  expect(read('etc/windlass.yaml')).toContain(own);
+  expect(readSettings().sources).toMatchObject([{ url: `${server.url}/remote.git`, username: 'anna' }]);
+  expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
+});
+
+it('trusts a policy from the repository only if the user identifies it', async () => {
+  await people.initTrust();
+  expect((await setUp()).code).toBe(0);
+  expect((await setUp(approver('anna'))).code).toBe(3);
+  expect((await setUp(`--policy=${'0'.repeat(64)}`)).code).toBe(3);
+  expect(readSettings().trust).toBeUndefined();
+  const { policy } = parse(people.read('trust/anchor.yaml'));
+  expect((await setUp(`--policy=${policy}`)).code).toBe(0);
+  expect(readSettings().trust.anchor.policy).toBe(policy);
+});
+
+// Only the release suite provides MinIO.
+if (IS_FULL_SWEEP)
+  it('tests the key of an S3 store, and backs the controller up there', { timeout: 300_000 }, async () => {
+    const minio = await startMinio(findServerProgram('minio').path);
+    onTestFinished(() => minio.stop());
+    const attempt = (secret: string) =>
+      setUp(
+        `--offsite=http://127.0.0.1:${minio.port}/archives/fleet`,
+        `--offsite-credentials-file=${save('s3', `AWS_ACCESS_KEY_ID=${MINIO_KEYS.accessKeyId}\nAWS_SECRET_ACCESS_KEY=${secret}`)}`,
+        `--kit=${people.file('kit.age')}`,
+        `--passphrase-file=${save('passphrase', 'seven blue anchors\n')}`,
+      );
+    expect((await attempt('a-wrong-secret')).err).toContain('ARCHIVE_DENIED');
+    expect(await attempt(MINIO_KEYS.secretAccessKey)).toMatchObject({ code: 0 });
+    expect(readSettings().archives.replicas).toMatchObject([{ bucket: 'archives', prefix: 'fleet', encrypt: true }]);
+  });

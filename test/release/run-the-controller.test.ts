@@ -1,0 +1,218 @@
+// Follows the guide "Run the controller" on a host that boots systemd, and then uses that installation. The tests build
+// on each other. The git server, the SFTP store and the receiver are on the host's loopback.
+import { stripVTControlCharacters } from 'node:util';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type ShellOptions, type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
+import { type InstalledPackage, installPackage } from '../installed-package.ts';
+import { type CommandStep, findDifference, readSteps } from '../integration/guides/steps.ts';
+
+const IMAGE = '127.0.0.1:5000/blog:1';
+const PASSPHRASE = 'seven blue anchors';
+const SETTINGS = '/etc/windlass/windlass.yaml';
+const ANNA = { user: 'anna', cwd: '/srv/fleet' };
+const PATIENTLY = { timeout: 180_000, interval: 1_000 };
+
+const COMPOSE = `services:
+  app:
+    image: ${IMAGE}
+    command: sleep 1d
+    init: true
+    restart: unless-stopped
+    network_mode: none
+    volumes: ["./data:/data", "/srv/uploads:/uploads"]
+`;
+
+const RECEIVER = `require('node:http').createServer((request, response) =>
+  request.pipe(require('node:fs').createWriteStream('/srv/alerts', { flags: 'a' })).on('finish', () => response.end()),
+).listen(8000, '127.0.0.1');`;
+
+let installed: InstalledPackage;
+let host: SystemdHost;
+
+const readGuide = (...sections: string[]): CommandStep[] =>
+  sections.flatMap((name) => readSteps(`guides/run-the-controller.md#${name}`)).filter((step) => 'command' in step);
+const readMainPid = (): Promise<string> => host.run('systemctl show --value --property MainPID windlass');
+const waitForServer = (port = 8470) =>
+  expect.poll(() => host.run(`curl -fsS 127.0.0.1:${port}/readyz`), PATIENTLY).toBeTruthy();
+
+async function follow({ command, shown }: CommandStep, replies?: ShellOptions['replies']): Promise<void> {
+  const { exitCode, output } = await host.attempt(command, { ...ANNA, ...(replies && { replies }) });
+  const text = stripVTControlCharacters(output);
+  expect({ exitCode, difference: findDifference(shown, text) }, `$ ${command}\n${text}`).toEqual({ exitCode: 0 });
+  expect(text).not.toContain(PASSPHRASE);
+}
+
+/** Like a Mac, the laptop has no /proc and a linked temporary folder. It has no Docker and no controller either. */
+function runOnLaptop(script: string): Promise<string> {
+  host.writeFile('/srv/laptop.sh', script);
+  return host.run(`unshare --mount sh -ec '
+    for path in /proc /sys /run /etc/windlass /usr/libexec/docker; do mount -t tmpfs tmpfs $path; done
+    mount --bind /dev/null /usr/bin/docker
+    cd /home/anna/laptop
+    HOME=/home/anna TMPDIR=/home/anna/tmp setpriv --reuid anna --regid anna --clear-groups sh -e /srv/laptop.sh 2>&1'`);
+}
+
+beforeAll(async () => {
+  installed = await installPackage();
+  host = await startSystemdHost({
+    packageDirectory: installed.directory,
+    files: {
+      '/etc/hosts': '127.0.0.1 localhost server git.example.org nas.example.org\n',
+      '/etc/sudoers.d/anna': 'anna ALL=(ALL) NOPASSWD: ALL\n',
+      '/etc/skel/.gitconfig': '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n',
+      '/opt/compose.yaml': COMPOSE,
+      '/opt/receiver.cjs': RECEIVER,
+      '/etc/systemd/system/receiver.service':
+        '[Service]\nExecStart=node /opt/receiver.cjs\n[Install]\nWantedBy=multi-user.target\n',
+    },
+  });
+  await host.loadImages(['windlass-test/busybox:1']);
+  await host.run(`docker tag windlass-test/busybox:1 ${IMAGE}
+    systemctl enable --now receiver
+    useradd -m -G docker anna
+    install -d -o anna -g anna /srv/fleet /srv/uploads
+    sudo -iu anna sh -c 'mkdir .ssh; ssh-keygen -q -N "" -f .ssh/id_ed25519; ssh-keygen -q -N "" -f laptop-key'
+    for user in git store; do
+      useradd -m -p '*' $user
+      install -D /home/anna/.ssh/id_ed25519.pub /home/$user/.ssh/authorized_keys
+    done
+    sudo -iu git git init -q --bare fleet.git`);
+  await host.run(
+    `ssh-keyscan git.example.org nas.example.org > ~/.ssh/known_hosts
+    git clone -q git@git.example.org:fleet.git .
+    mkdir -p blog/data; cp /opt/compose.yaml blog; echo data > .gitignore
+    echo post > blog/data/post; echo picture > /srv/uploads/picture
+    git add .; git commit -qm "Add the blog"; git push -q
+    cd blog; docker compose up --detach`,
+    ANNA,
+  );
+}, 1_800_000);
+
+afterAll(async () => {
+  await host?.remove();
+  installed?.remove();
+});
+
+it('turns a running project into a protected fleet in eight commands', async () => {
+  const container = await host.run('docker ps -q --filter name=blog-app');
+  const passphrase = [
+    ['Passphrase for', PASSPHRASE],
+    ['Repeat it', PASSPHRASE],
+    ['Make these changes?', 'y'],
+  ] as const;
+  const dialogues: ShellOptions['replies'][] = [
+    [
+      ['may read the repository', '~/.ssh/id_ed25519'],
+      ['SSH host key', ''],
+      ['Address of the dashboard', '127.0.0.1:8000'],
+      // The receiver has that port, so the question is repeated.
+      [':8470', ''],
+      ['Where should alerts go?', ''],
+      ['URL to post to', 'http://127.0.0.1:8000/alerts'],
+      ['Off-site store', 'sftp://store@nas.example.org/~/windlass'],
+      ['SSH key for the store', '~/.ssh/id_ed25519'],
+      ['SSH host key', ''],
+      ['first approver', await host.run('cat /home/anna/laptop-key.pub')],
+      ["The approver's name", 'anna'],
+      ['File for the recovery kit', ''],
+      ...passphrase,
+      ['Apply this plan?', 'y'],
+    ],
+    [['[y/N]', 'y']],
+    passphrase,
+  ];
+  const steps = readGuide('Declare the stacks', 'Start the service', 'Back up the data');
+  expect(steps.flatMap(({ command }) => command.split(/&&|;/))).toHaveLength(8);
+  for (const step of steps) await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
+  for (const step of readGuide('Check the result')) await follow(step);
+  expect(await host.run('docker ps -q --filter name=blog-app')).toBe(container);
+  expect(await host.run('find /srv/fleet -user root; find /etc/windlass -perm /077')).toBe('');
+});
+
+it('changes nothing when it is repeated', async () => {
+  const before = await readMainPid();
+  expect(await host.run('sudo windlass setup --yes', ANNA)).toContain('Nothing to change.');
+  expect(await readMainPid()).toBe(before);
+});
+
+it('serves the dashboard and copies a backup off-site after a reboot', async () => {
+  await host.reboot();
+  await waitForServer();
+  expect(await host.run('curl -fsS 127.0.0.1:8470')).toContain('<script');
+  const { archive } = JSON.parse(await host.run('windlass backup blog -o json'));
+  const listCopies = () => host.run('windlass backups list --store offsite -o json');
+  await expect.poll(listCopies, { ...PATIENTLY, interval: 10_000 }).toContain(archive);
+  await host.run(`WINDLASS_KIT_PASSPHRASE='${PASSPHRASE}' windlass bootstrap windlass-kit.age --dry-run`);
+});
+
+it('restores on a request from a laptop, and tells the receiver', async () => {
+  const [{ id }] = JSON.parse(await host.run('windlass backups list blog -o json'));
+  await host.run('rm blog/data/post /srv/uploads/picture; mkdir ~/laptop; ln -s /var/tmp ~/tmp', ANNA);
+  const output = await runOnLaptop(`git clone -q git@git.example.org:fleet.git .
+    git config gpg.format ssh; git config user.signingkey ~/laptop-key
+    windlass check
+    windlass request restore blog --archive ${id} --reason lost --yes --push
+    git pull -q
+    windlass approve "$(basename requests/* .yaml)" --yes --push
+    WINDLASS_API_TOKEN=${await host.run('cat /etc/windlass/api-token')} windlass reconcile --all --server http://127.0.0.1:8470`);
+  expect(output).toContain('COMPOSE_MISSING');
+  await expect.poll(() => host.run('cat /srv/alerts'), PATIENTLY).toContain('restored blog');
+  expect(await host.run('docker exec blog-app-1 cat /data/post /uploads/picture')).toBe('post\npicture');
+});
+
+it.each([
+  ['a store', '{ directory: /run/lost }', 'backup blog'],
+  ['a replica', '{ replicas: [{ name: lost, directory: /run/lost }] }', 'backups replicate'],
+  ['a kit', '{}', 'recovery-kit /run/lost'],
+  ['a restic folder', '{ restic: { repository: /run/lost, passwordFile: /dev/null } }', 'doctor'],
+])('refuses %s in memory', async (_subject, archives, command) => {
+  host.writeFile('/opt/other.yaml', `apiVersion: windlass/v1\nkind: Controller\narchives: ${archives}\n`);
+  const result = await host.attempt(`windlass ${command} --config /opt/other.yaml`);
+  expect(result).toMatchObject({ exitCode: 1, output: expect.stringContaining('/run/lost is in memory') });
+  await host.run('test ! -e /run/lost');
+});
+
+it('keeps running after the reload of a bad file, and loads a good one', async () => {
+  const before = await readMainPid();
+  expect((await host.attempt(`echo 'hearbeat: {}' >> ${SETTINGS}; systemctl reload windlass`)).exitCode).toBe(1);
+  await host.run(`sed -i '/hearbeat/d; s/:8470/:8471/' ${SETTINGS}`);
+  expect(await host.run('windlass doctor')).toMatch(/WARN settings .* api /);
+  expect(await readMainPid()).toBe(before);
+  await host.run('systemctl reload windlass');
+  await waitForServer(8471);
+  expect(await host.run('journalctl --unit windlass')).not.toContain('Failed with result');
+});
+
+it('stops with Docker, and starts with it', async () => {
+  const { stdout } = await host.attempt('systemctl stop docker; systemctl is-active docker windlass');
+  expect(stdout).toBe('inactive\ninactive\n');
+  await host.run('systemctl start docker');
+  await waitForServer(8471);
+});
+
+it('installs the service of a user, on the state that they applied with', async () => {
+  await host.run('systemctl disable --now windlass; loginctl enable-linger anna; systemctl start user@$(id -u anna)');
+  await host.run(
+    `git init -q own; cd own; mkdir wiki; grep -v volumes /opt/compose.yaml > wiki/compose.yaml
+    git add .; git commit -qm "Add the wiki"
+    windlass apply --yes --source . --settle 1s
+    windlass setup --yes --source . --kit none --dashboard 8472
+    systemctl --user is-enabled windlass`,
+    { user: 'anna' },
+  );
+  await waitForServer(8472);
+  expect(await host.run('cat ~/.config/windlass/windlass.yaml', ANNA)).not.toContain('overlay');
+});
+
+it("takes the owner's state under sudo, and moves their settings out of the checkout", async () => {
+  await host.run(
+    `systemctl --user disable --now windlass
+    sudo rm -r /etc/windlass /var/lib/windlass
+    printf 'apiVersion: windlass/v1\\nkind: Controller\\narchives: { directory: ../store }\\n' > windlass.yaml
+    sudo windlass setup --yes --source . --kit none
+    test ! -e windlass.yaml`,
+    { user: 'anna', cwd: '/home/anna/own' },
+  );
+  expect(await host.run(`cat ${SETTINGS}`)).toContain('directory: /home/anna/store');
+  expect(await host.run('windlass doctor')).toContain('/home/anna/.local/state/windlass');
+});
