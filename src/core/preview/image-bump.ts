@@ -45,7 +45,7 @@ export function isImageBump(files: readonly ChangedFile[]): boolean {
   });
 }
 
-function dropVersion(reference: string): Part {
+export function dropVersion(reference: string): Part {
   if (reference.length > MAX_REFERENCE_LENGTH) return reference;
   return REFERENCES.flatMap((form) => [form.exec(reference)?.slice(1)]).find(Boolean) ?? reference;
 }

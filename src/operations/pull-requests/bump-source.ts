@@ -1,10 +1,12 @@
 // Reads the merge of a pull request that only bumps images. The result needs nothing of the pull requests' mirror, so a
 // rehearsal can read no other unmerged file, and the mirror can be cleared while it runs.
 import { ignoreCodes } from '../../core/fault.ts';
+import { isEnvFile } from '../../core/preview/env-bump.ts';
 import { type ChangedFile, isImageBump } from '../../core/preview/image-bump.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Source } from '../../ports/source.ts';
 import { mergeInMemory } from '../preview/merged-source.ts';
+import { confirmEnvBump } from './confirm-env-bump.ts';
 import type { SectionInput } from './section.ts';
 
 const MAX_FILES = 200;
@@ -18,7 +20,7 @@ export interface Bump {
   readonly paths: readonly string[];
 }
 
-/** Returns null if the merge changes anything else, or has a conflict. Nothing of it is loaded or resolved here. */
+/** Returns null if the merge changes anything else, or has a conflict. */
 export async function readBump(input: SectionInput): Promise<Bump | null> {
   if (input.changedPaths.length > MAX_FILES) return null;
   return readMerge(input).catch(ignoreCodes('NOT_PREVIEWED', 'GIT_TOO_LARGE'));
@@ -46,7 +48,8 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     const before = { mode: original.mode, text: toText(await tracked.blob(original.oid, MAX_TEXT_BYTES)) };
     files.push({ path, before, after: { mode, text: toText(bytes) } });
   }
-  if (!isImageBump(files)) return null;
+  const envFiles = files.filter(({ path }) => isEnvFile(path));
+  if (!isImageBump(files.filter((file) => !envFiles.includes(file)))) return null;
   const facts = { ...(await merged.commit(commit)), parents: [accepted.commit] };
   const toTracked = (id: string): string => (id === commit ? accepted.commit : id);
   const refuse = () => Promise.reject(new Error('the source of a pull request is read-only'));
@@ -66,6 +69,7 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     history: (id, folder) => tracked.history(toTracked(id), folder),
     close: async () => {},
   };
+  if (envFiles.length > 0 && !(await confirmEnvBump(input, envFiles, { commit, source }))) return null;
   return { commit, source, paths: files.map(({ path }) => path) };
 }
 
