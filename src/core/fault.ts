@@ -342,7 +342,7 @@ export const FAULTS = {
   },
   REHEARSAL_INCONCLUSIVE: {
     retry: 'retry',
-    help: 'the rehearsal did not touch the live stack; fix the cause, or deploy without the gate: give the stack the action `rehearse: true` with `on_failure: continue`',
+    help: 'the rehearsal did not touch the live stack; fix the cause, or set `safeUpdates: when-possible` in its stack.yaml, which backs up and goes on',
   },
   REHEARSAL_NO_DATA: {
     retry: 'manual',

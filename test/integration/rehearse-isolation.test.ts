@@ -42,6 +42,7 @@ volumes: { shared: { name: ${OTHER}_data, external: true } }
 `,
   [`stacks/${SHOP}/stack.yaml`]: `${HEAD}kind: Stack
 dependsOn: [${OTHER}]
+backup: { volumes: { exclude: [shared] } }
 hooks:
   pre_update: [{ job: migrate }]
   post_update: [{ exec: { service: worker, command: sh /probe.sh } }]

@@ -7,7 +7,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
 import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
-import { type HookPreview, previewHooks } from '../../operations/hooks/due-phases.ts';
+import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import { previewUninstall } from '../../operations/hooks/load-revision.ts';
 import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
 import { listUnguarded } from '../../operations/lifecycle/prune.ts';
@@ -18,6 +18,7 @@ import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { previewHooksWithStops } from '../../operations/rehearse/preview-stops.ts';
 import type { StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
@@ -130,10 +131,9 @@ export async function createPlan(
   const layers = orderStacks(snapshot.fleet.stacks, work);
   const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
   const uninstallHooks = await previewUninstallHooks(ctx, prunePlan);
-  const hooks = new Map([
-    ...work.map((planned) => [planned.name, previewHooks(planned)] as const),
-    ...uninstallHooks.hooks,
-  ]);
+  const { signal } = new AbortController();
+  const previews = work.map(async (one) => [one.name, await previewHooksWithStops(ctx, one, signal)] as const);
+  const hooks = new Map([...(await Promise.all(previews)), ...uninstallHooks.hooks]);
   return {
     snapshot,
     evaluations,

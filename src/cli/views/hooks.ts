@@ -24,10 +24,15 @@ export function formatSequences(io: Painter & { readonly width: number }, sequen
 }
 
 /** They have no number, because `hooks log` has nothing for them. */
-function listSafeguardRows({ rehearsal, takesBackup }: Safeguards): readonly string[][] {
+function listSafeguardRows({ rehearsal, takesBackup, acceptsInconclusive }: Safeguards): readonly string[][] {
   if (!rehearsal) return [];
   const timeout = rehearsal.timeoutMs === null ? '-' : formatDuration(rehearsal.timeoutMs);
-  const failure = rehearsal.onFailure === 'continue' ? ', continues on failure' : '';
+  const failure =
+    rehearsal.onFailure === 'continue'
+      ? ', continues on failure'
+      : acceptsInconclusive
+        ? ', continues if inconclusive'
+        : '';
   return [
     ['-', 'rehearse', timeout, `on a copy of the latest archive${failure}`],
     ...(takesBackup ? [['-', 'backup', '-', 'because of safeUpdates']] : []),

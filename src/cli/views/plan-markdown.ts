@@ -19,7 +19,8 @@ const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
 
 const describeHooks = (view: PlanOutline, stack: string): string[] =>
   (view.hooks.get(stack) ?? []).map(
-    ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
+    ({ phase, when, actions, stops }) =>
+      `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.${stops ? ` Its backup stops ${stops.join(', ')}.` : ''}`,
   );
 
 /** Returns null for a stack that is in sync. */

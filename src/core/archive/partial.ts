@@ -1,4 +1,6 @@
 // Finds the data that an archive leaves out without having been told to. Such an archive is partial.
+import type { Attempt } from '../state/applied.ts';
+import { hasFullFirstBoot } from './archived-volumes.ts';
 import { listUncoveredMounts, SYSTEM_PATHS } from './coverage.ts';
 import type { Manifest } from './manifest.ts';
 
@@ -24,6 +26,26 @@ export function describeUncoveredData(manifest: Pick<Manifest, 'mounts' | 'notCa
       return match !== null && !SYSTEM_PATHS.test(match.groups?.['path'] ?? '');
     }),
   );
+}
+
+/** The tar of an empty volume has one entry, its root. */
+export const holdsData = ({ payloads, databases }: Pick<Manifest, 'payloads' | 'databases'>): boolean =>
+  databases?.some(({ tables }) => tables.length > 0) ||
+  payloads.some(({ contentBytes, entries }) => (contentBytes === undefined ? entries.count > 1 : contentBytes > 0));
+
+/** Mounts are named by their targets, because a host path may come from a private variable. */
+export function findBackupGaps(manifest: Manifest): Attempt['backupGaps'] {
+  const list = (wanted: string): readonly string[] =>
+    (manifest.mounts ?? []).flatMap(({ service, target, status }) =>
+      status === wanted ? `${target} of ${service}` : [],
+    );
+  // An app's restore jobs rebuild its excluded volumes from their dumps.
+  const gaps = {
+    uncovered: list('uncovered'),
+    excluded: hasFullFirstBoot(manifest) ? [] : list('excluded'),
+    isEmpty: !holdsData(manifest),
+  };
+  return gaps.isEmpty || gaps.uncovered.length + gaps.excluded.length > 0 ? gaps : undefined;
 }
 
 /** Spread this into a result. The field is absent for a complete archive. */

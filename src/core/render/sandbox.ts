@@ -1,11 +1,22 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
-import { type ComposeProject, parseEscapedProject } from '../compose/project.ts';
+import {
+  type ComposeMount,
+  type ComposeProject,
+  type ComposeResource,
+  escapeDollars,
+  parseEscapedProject,
+  unescapeDollars,
+} from '../compose/project.ts';
 import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
 import { asMap, type Fields } from '../host-access/key-rules.ts';
 import { asList } from '../json.ts';
+import { isStrictlyWithin } from '../paths.ts';
 import type { Sandbox } from '../state/desired.ts';
+import { getProjectName } from '../state/stack-id.ts';
+import { digestParts } from './content-digests.ts';
+import { leaveOutServices } from './leave-out.ts';
 import { toAnonymousKey } from './private-data.ts';
 import type { Variant } from './variant.ts';
 
@@ -18,8 +29,18 @@ const BUILD_INPUTS = ['context', 'dockerfile', 'additional_contexts'];
 const HOSTLESS_BRIDGE = { driver_opts: { 'com.docker.network.bridge.inhibit_ipv4': 'true' } };
 /** When the host runs out of memory, the kernel kills a process with this score first. */
 const KILL_FIRST = 1_000;
+/** Here the image's own files, such as its certificates, are closer to the host's than an empty folder is. */
+const SYSTEM_FOLDER = /^\/(?:etc|usr|lib\w*|s?bin)(?:\/|$)/;
 
-export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal'> {
+export interface StandIns {
+  /** The folders of the host for which the copy gets empty ones. */
+  readonly folders: readonly string[];
+  /** Maps files of the host to their copies. */
+  readonly files: Readonly<Record<string, string>>;
+}
+
+export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal' | 'imitation' | 'generation' | 'only'> {
+  readonly standIns?: StandIns;
   /** The projects of the sandboxed providers, whose networks the copy may join. */
   readonly providers: readonly string[];
   /** The folder that holds all of the copy's files, as `text` spells it. */
@@ -27,7 +48,9 @@ export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal'> {
   readonly isSwarm: boolean;
 }
 
-export interface SandboxedProject extends Pick<Sandbox, 'omitted' | 'images'> {
+export interface SandboxedProject extends Required<Pick<Sandbox, 'omitted' | 'images' | 'lostAccess' | 'liveNames'>> {
+  /** The keys of the volumes that stand in for storage whose owner is unknown. */
+  readonly emptyVolumes: readonly string[];
   /** It must go through Compose again before it is hashed. */
   readonly text: string;
   /** The access that cannot be taken away. */
@@ -42,20 +65,25 @@ const mapFields = (fields: unknown, map: (value: Fields, key: string) => unknown
 
 /** `text` is the output of `docker compose config`. Whatever `listHostAccess` reports is removed. */
 export const sandboxProject = (text: string, input: SandboxInput): SandboxedProject =>
-  new ProjectSandbox(parseEscapedProject(text), input).build();
+  new ProjectSandbox(leaveOutServices(parseEscapedProject(text), input.imitation?.leftOut ?? []), input).build();
 
 class ProjectSandbox {
   readonly #model: ComposeProject;
   readonly #input: SandboxInput;
   readonly #boundary: Boundary;
   readonly #omitted = new Set<string>();
+  readonly #lostAccess = new Map<string, readonly string[]>();
+  readonly #emptyVolumes = new Set<string>();
   /** The names under which the original's builds are known, and those of the copy's. */
   readonly #images: Readonly<Record<string, string>>;
 
   constructor(model: ComposeProject, input: SandboxInput) {
     this.#model = model;
     this.#input = input;
-    this.#boundary = { project: String(model.name), folders: [input.directory] };
+    this.#boundary = {
+      project: String(model.name),
+      folders: [input.directory, ...Object.values(input.standIns?.files ?? {})],
+    };
     const built = Object.entries(model.services).filter(([, { build }]) => build);
     this.#images = Object.fromEntries(
       built.flatMap(([name, service]) =>
@@ -75,6 +103,9 @@ class ProjectSandbox {
     return {
       text: JSON.stringify({ ...sandboxed, networks: this.#listNetworks(), volumes: this.#listVolumes() }),
       omitted: [...this.#omitted],
+      lostAccess: Object.fromEntries(this.#lostAccess),
+      liveNames: { networks: this.#listLiveNames('networks'), volumes: this.#listLiveNames('volumes') },
+      emptyVolumes: [...this.#emptyVolumes],
       images: this.#images,
       obstacles: obstacles.map(describeHostAccess),
     };
@@ -87,8 +118,76 @@ class ProjectSandbox {
   /** Records why a part of a model is not allowed. */
   #allows(part: Fields): boolean {
     const found = listHostAccess(part, this.#boundary);
-    for (const access of found) this.#omitted.add(describeHostAccess(access));
+    for (const access of found) {
+      this.#omitted.add(describeHostAccess(access));
+      if (access.key[0] === 'services') this.#recordLoss(String(access.key[1]), access.kind);
+    }
     return found.length === 0;
+  }
+
+  #recordLoss(service: string, kind: string): void {
+    this.#lostAccess.set(service, [...new Set([...(this.#lostAccess.get(service) ?? []), kind])]);
+  }
+
+  #listLiveNames(section: 'networks' | 'volumes'): Readonly<Record<string, string>> {
+    const { project } = this.#boundary;
+    const original = getProjectName(this.#input.imitation?.original ?? project);
+    const resources: [string, ComposeResource | null][] = Object.entries(this.#model[section] ?? {});
+    return Object.fromEntries(
+      resources.map(([key, resource]) => {
+        const { name = `${project}_${key}` } = resource ?? {};
+        return [key, name === `${project}_${key}` ? `${original}_${key}` : name];
+      }),
+    );
+  }
+
+  /** Returns the network or volume of another stack's copy that stands for this one. A replay stays apart from all. */
+  #findShared(section: 'networks' | 'volumes', key: string): Fields | null {
+    const { imitation, only } = this.#input;
+    const liveName = this.#listLiveNames(section)[key] ?? '';
+    if (only || !imitation || !Object.hasOwn(imitation[section], liveName)) return null;
+    return { name: imitation[section][liveName], external: true };
+  }
+
+  #findCopiedFile(path: unknown): string | undefined {
+    const copy = this.#input.standIns?.files[unescapeDollars(String(path))];
+    return copy && escapeDollars(copy);
+  }
+
+  #imitateMount(service: string, mount: ComposeMount, all: readonly ComposeMount[]): ComposeMount {
+    const { type, source = '', target } = mount;
+    if (type !== 'bind') return mount;
+    // A folder that the archive leaves out does not exist in the copy's tree.
+    if (!this.#input.isSwarm && isStrictlyWithin(source, this.#input.directory))
+      return { ...mount, bind: { ...mount.bind, create_host_path: true } };
+    const copy = this.#findCopiedFile(source);
+    if (copy) return { type, source: copy, target, read_only: true };
+    if (!this.#input.standIns?.folders.includes(unescapeDollars(source))) return mount;
+    const key = `windlass-empty-${digestParts(source).slice(-12)}`;
+    this.#emptyVolumes.add(key);
+    this.#omitted.add(`service ${service} has an empty folder in place of ${unescapeDollars(source)}`);
+    this.#recordLoss(service, 'path');
+    // The engine must be able to create the mount points inside it.
+    const isReadOnly = mount.read_only === true && !all.some((other) => isStrictlyWithin(other.target, target));
+    return {
+      type: 'volume',
+      source: key,
+      target,
+      read_only: isReadOnly,
+      volume: { nocopy: !SYSTEM_FOLDER.test(target) },
+    };
+  }
+
+  /** Fixed addresses belong to the original, but the copy answers to the name that the runtime gives the original. */
+  #attach(service: string, { aliases, ipv4_address: address }: Fields): Fields | null {
+    const { imitation, isSwarm } = this.#input;
+    if (address) this.#omitted.add(`service ${service} has the fixed address ${address}`);
+    const project = imitation && getProjectName(imitation.original);
+    const names = [
+      ...asList(aliases),
+      ...(project ? [isSwarm ? `${project}_${service}` : `${project}-${service}-1`] : []),
+    ];
+    return names.length > 0 ? { aliases: [...new Set(names)] } : null;
   }
 
   /** Drops the keys that reach the host. Of a list, it drops only those items. */
@@ -104,7 +203,11 @@ class ProjectSandbox {
   }
 
   #listFiles(section: 'configs' | 'secrets'): Fields {
-    const entries = Object.entries(asMap(this.#model[section]));
+    const entries = Object.entries(
+      mapFields(this.#model[section], (entry) =>
+        entry.file ? { ...entry, file: this.#findCopiedFile(entry.file) ?? entry.file } : entry,
+      ),
+    );
     return Object.fromEntries(entries.filter(([key, file]) => this.#allows({ [section]: { [key]: file } })));
   }
 
@@ -113,6 +216,8 @@ class ProjectSandbox {
     // Otherwise Compose would create a default network with outside access for services that list none.
     return mapFields({ default: {}, ...asMap(this.#model.networks) }, ({ name, external }, key) => {
       if (providers.some((provider) => String(name).startsWith(`${provider}_`))) return { name, external: true };
+      const shared = this.#findShared('networks', key);
+      if (shared) return shared;
       if (external) this.#omitted.add(`network ${key} is shared with other stacks`);
       const own = { name: `${this.#boundary.project}_${key}`, internal: true };
       return isSwarm ? own : { ...own, enable_ipv6: false, ...HOSTLESS_BRIDGE };
@@ -120,7 +225,11 @@ class ProjectSandbox {
   }
 
   #listVolumes(): Fields {
-    return mapFields(this.#model.volumes, (_volume, key) => {
+    const standIns = Object.fromEntries([...this.#emptyVolumes].map((key) => [key, {}]));
+    return mapFields({ ...this.#model.volumes, ...standIns }, ({ external, driver_opts: options }, key) => {
+      const shared = external ? this.#findShared('volumes', key) : null;
+      if (shared) return shared;
+      if ((external || options) && !this.#input.generation?.volumes[key]) this.#emptyVolumes.add(key);
       const anonymous = this.#input.private?.anonymous?.find((mount) => toAnonymousKey(mount) === key);
       return { name: anonymous?.name ?? `${this.#boundary.project}_${key}` };
     });
@@ -133,15 +242,18 @@ class ProjectSandbox {
         ? { [section]: asList(asMap(fields)[section]).filter((use) => String(asMap(use).source) in files[section]) }
         : {};
     const { build, deploy, image, networks, sysctls, network_mode: mode } = declared;
-    const allowed = this.#dropAccess(without(declared, [...EXPOSING_KEYS, 'build', 'deploy', 'image']), toModel);
+    const volumes = this.#model.services[name]?.volumes?.map((mount, _index, all) =>
+      this.#imitateMount(name, mount, all),
+    );
+    const imitated = { ...declared, ...(volumes && { volumes }) };
+    const allowed = this.#dropAccess(without(imitated, [...EXPOSING_KEYS, 'build', 'deploy', 'image']), toModel);
     const keepsMode = /^(?:none$|service:)/.test(String(mode));
     const service = {
       ...without(allowed, keepsMode ? [] : ['network_mode']),
       ...keepFiles(allowed, 'configs'),
       ...keepFiles(allowed, 'secrets'),
       ...withoutRawSockets(allowed),
-      // Static addresses belong to the original.
-      ...(networks ? { networks: mapFields(networks, ({ aliases }) => (aliases ? { aliases } : null)) } : {}),
+      ...(networks ? { networks: mapFields(networks, (attachment) => this.#attach(name, attachment)) } : {}),
       // A link-local IPv6 address would reach the host's end of the bridge.
       ...(sysctls
         ? {

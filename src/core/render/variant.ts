@@ -38,6 +38,17 @@ export const describeDeclaredVolume = ({
   readonly external: boolean;
 }): string => (external ? `external:${name}` : name);
 
+/** What a sandboxed copy gets in place of its surroundings. */
+export interface Imitation {
+  /** The ID of the stack that is copied. */
+  readonly original: string;
+  /** By their live names, the networks and volumes that the copies of other stacks provide. */
+  readonly networks: Readonly<Record<string, string>>;
+  readonly volumes: Readonly<Record<string, string>>;
+  /** The services that the copy runs without. */
+  readonly leftOut: readonly string[];
+}
+
 export interface Variant {
   /**
    * Replaces the published ports, by service. A single number changes only the host port of the service's one mapping.
@@ -52,6 +63,7 @@ export interface Variant {
    * the listed projects, which are its sandboxed providers.
    */
   readonly enclosed?: readonly string[];
+  readonly imitation?: Imitation;
   /** Set for the sandbox of a rehearsal, which also builds and updates. */
   readonly rehearsal?: {
     /** The limit of each container. */

@@ -70,6 +70,10 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** The archive that was taken for this update, before its hooks or containers could change the data. */
   readonly backup?: string;
+  /** The mounts that this archive leaves out, by mistake and on purpose. Absent if it holds all of the stack's data. */
+  readonly backupGaps?:
+    | { readonly uncovered: readonly string[]; readonly excluded: readonly string[]; readonly isEmpty: boolean }
+    | undefined;
   /**
    * The services that stay stopped until they are replaced, with the replica counts that a failure restores. An attempt
    * inherits them from the one that it replaces.

@@ -178,6 +178,12 @@ export interface Sandbox {
   readonly folders: readonly string[];
   /** Describes the access that the original has and the copy lacks. */
   readonly omitted: readonly string[];
+  /** By service, the kinds of that access. */
+  readonly lostAccess?: Readonly<Record<string, readonly string[]>>;
+  /** Maps each copy of a host file to the real path that it is taken from. */
+  readonly copiedFiles?: Readonly<Record<string, string>>;
+  /** The names that the networks and volumes have in the live stack, by key. */
+  readonly liveNames?: Readonly<Record<'networks' | 'volumes', Readonly<Record<string, string>>>>;
   /** Maps the normalized name of each image that the original builds to the copy's build of it. */
   readonly images: Readonly<Record<string, string>>;
   /** Set for a rehearsal, with the limit of each container. */

@@ -5,7 +5,7 @@ export interface Rehearsal {
   readonly stack: string;
   /** The commit that was rehearsed. */
   readonly revision: string;
-  /** `inconclusive` says nothing about the update: the rehearsal could not run, or had no data to run on. */
+  /** `inconclusive` says nothing about the update: the rehearsal could not run, or lacked data. */
   readonly outcome: 'passed' | 'failed' | 'inconclusive';
   /** The error code, or an empty string if it passed. */
   readonly code: string;
@@ -29,6 +29,8 @@ export interface Rehearsal {
   readonly notExercised: readonly string[];
   /** The tables of declared databases that the update dropped or emptied. Absent if there are none. */
   readonly lostTables?: readonly string[];
+  /** Set with `REHEARSAL_NO_DATA` if the stack has never had any data to back up. The gate then lets the update through. */
+  readonly neverHadData?: true;
   readonly atMs: number;
   readonly durationMs: number;
 }
@@ -45,6 +47,9 @@ export const DEFAULT_REHEARSAL_LIMITS: RehearsalLimits = { timeoutMs: 60 * 60_00
 export function summarizeRehearsal({ outcome, step, message }: Rehearsal): string {
   return outcome === 'failed' ? `failed at ${step}: ${message}` : `${outcome}: ${message}`;
 }
+
+/** Whether the result is as good as a pass. */
+export const isClear = ({ outcome, neverHadData }: Rehearsal): boolean => outcome === 'passed' || neverHadData === true;
 
 export const describeTimeLimit = (timeoutMs: number): string =>
   `it took longer than ${formatDuration(timeoutMs)}; raise \`rehearsals.timeout\` in windlass.yaml`;

@@ -170,6 +170,7 @@ export class ArchiveSource implements Required<Source> {
       ...(isolated ? { isolated } : {}),
       ...(synthetic.only ? { only: synthetic.only } : {}),
       ...(enclosed ? { enclosed } : {}),
+      ...(synthetic.imitation ? { imitation: synthetic.imitation } : {}),
       ...(synthetic.rehearsal ? { rehearsal: synthetic.rehearsal } : {}),
       ...(synthetic.constraints ? { constraints: synthetic.constraints } : {}),
       ...(synthetic.private ? { private: synthetic.private } : {}),

@@ -56,6 +56,12 @@ export async function resolveBackupSettings(
   return mergeSettings(deployed);
 }
 
+/** A backup within another operation runs no hooks, so it must be a cold one for such a stack. */
+export function dumpsInHooks(stack: LoadedStack): boolean {
+  const { dump = [], restore = [] } = getBackupSettings(stack);
+  return dump.length === 0 && restore.length + (stack.hooks['pre_backup'] ?? []).length > 0;
+}
+
 const settingsCache = new WeakMap<LoadedStack, BackupConfig>();
 
 /** Merges the stack's backup settings over those of its app. Throws InvalidStack. */

@@ -2,7 +2,7 @@
 
 import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
-import { describeKilledWriters, describeLiveData, markPartial } from '../../core/archive/partial.ts';
+import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -17,7 +17,8 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
-import { getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
+import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
@@ -84,10 +85,12 @@ export const createBackupAction =
   (ctx: OperationContext) =>
   async (stack: string, signal: AbortSignal): Promise<void> => {
     const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
+    const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
     const attempt = ctx.deps.store.attempt(stack);
     const isBeforeUpdate =
       attempt?.operation === 'update' && !attempt.lastFault && !attempt.completedPhases.includes('pre_update');
-    if (isBeforeUpdate && !attempt.backup) ctx.deps.store.putAttempt({ ...attempt, backup: archive });
+    if (isBeforeUpdate && !attempt.backup)
+      ctx.deps.store.putAttempt({ ...attempt, backup: archive, backupGaps: findBackupGaps(manifest) });
   };
 
 /**
@@ -192,8 +195,8 @@ async function refreshDumps(
   options: BackupOptions,
   onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
-  const { dump = [], restore = [] } = getBackupSettings(subject.stack);
-  if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
+  const { dump = [] } = getBackupSettings(subject.stack);
+  if (dump.length === 0) return !dumpsInHooks(subject.stack);
   const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
     await withHooks(

@@ -258,9 +258,16 @@ function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
 /** A rollback cannot undo what a migration did to the data. */
 function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
   if (!attempt?.backup || listOwedPhases(attempt).length === 0) return fault;
+  const { uncovered = [], excluded = [], isEmpty } = attempt.backupGaps ?? {};
+  if (isEmpty && uncovered.length === 0) return fault;
   // A clone without the status document cannot complete an abbreviated ID.
   const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup} --reason "undo the failed update"`;
-  const message = `${fault.message.trimEnd()}; to get the data from before the update back, run \`${command}\``;
+  const exception = excluded.length > 0 ? ` except for ${excluded.join(', ')},` : '';
+  const hint =
+    uncovered.length > 0
+      ? `the backup from before the update lacks ${uncovered.join(', ')}, so it cannot undo the update`
+      : `to get the data from before the update back,${exception} run \`${command}\``;
+  const message = `${fault.message.trimEnd()}; ${hint}`;
   return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }
 
@@ -358,7 +365,7 @@ function recordStart(
     converged: false,
     ...(before?.stopped ? { stopped: before.stopped } : {}),
     ...(before?.touched ? { touched: true } : {}),
-    ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup } : {}),
+    ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup, backupGaps: before.backupGaps } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.

@@ -10,8 +10,11 @@ import { UNCOMPARED } from '../../core/preview/rebase-desired.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
+import { previewHooks } from '../hooks/due-phases.ts';
 import { planPrune } from '../lifecycle/prune-plan.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
+import { listStoppedByBackup } from '../rehearse/preview-stops.ts';
+import type { StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { getEvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 import { mergeInMemory } from './merged-source.ts';
@@ -57,7 +60,7 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const isGuessed = (path: string): boolean => guessed.has(resolve(hostFiles.overlay ?? '/', path));
   const context = { deps, nodes, placeholders, isGuessed, isIncomplete };
   const stacks: readonly StackReport[] = [
-    ...evaluations.map((evaluation) => reportStack(context, evaluation)),
+    ...(await Promise.all(evaluations.map((one) => addBackupStops(input, reportStack(context, one), one)))),
     ...configured.map((name): StackReport => ({ name, outcome: 'unchanged' })),
     ...unloadable.map((name) => reportNotPreviewed(name, 'it cannot be loaded without its private files')),
     ...unreachable.map((name) => reportNotPreviewed(name, `node ${getNodeName(name)} is unreachable`)),
@@ -79,6 +82,20 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
     ],
   };
   return mapTexts(report, (text) => placeholders.explain(text).replaceAll(UNCOMPARED, ''));
+}
+
+/** The services are those of the deployed stack, so nothing of the pull request meets the real ports. */
+async function addBackupStops(
+  { ctx, signal }: SectionInput,
+  report: StackReport,
+  evaluation: StackEvaluation,
+): Promise<StackReport> {
+  if (evaluation.kind !== 'evaluated' || report.outcome !== 'changed') return report;
+  if (!previewHooks(evaluation).some(({ actions }) => actions.includes('backup'))) return report;
+  const stops = await listStoppedByBackup(ctx, report.name, signal);
+  return stops.length > 0
+    ? { ...report, notes: [...(report.notes ?? []), `The backup stops ${stops.join(', ')}.`] }
+    : report;
 }
 
 interface Selection {

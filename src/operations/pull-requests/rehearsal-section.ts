@@ -7,12 +7,10 @@ import { digestParts } from '../../core/render/content-digests.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
-import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isStateless } from '../deploy/steps/safeguards.ts';
-import { hasBackups } from '../hooks/stack-safeguards.ts';
+import { findStackSafeguards, hasBackups } from '../hooks/stack-safeguards.ts';
 import { createSubject, type RehearsalSubject } from '../rehearse/plan-update.ts';
 import { listRehearsals } from '../rehearse/stored-results.ts';
 import { type Bump, readBump } from './bump-source.ts';
@@ -47,6 +45,8 @@ interface Row {
   readonly outcome: Rehearsal['outcome'] | 'running' | 'queued' | 'without data' | 'not rehearsed';
   readonly code?: string | undefined;
   readonly result?: Rehearsal;
+  /** Set if the gate would let the update through although the result is inconclusive. */
+  readonly isAccepted?: boolean;
 }
 
 /** In the order in which the description counts them. */
@@ -95,14 +95,15 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
       return null;
     });
     if (!isClosed) runner.request(head, jobs);
-    const rows = stacks.map(({ name: stack }, index): Row | Promise<Row> => {
+    const rows = stacks.map((declared, index): Row => {
+      const { name: stack } = declared;
       const result = results[index];
-      if (result) return judgeResult(input, result);
+      if (result) return judgeResult(deps, declared, result);
       if (!bump || isClosed) return { stack, outcome: 'not rehearsed' };
       const { isRunning, code } = runner.getProgress(head, stack);
       return { stack, outcome: isRunning ? 'running' : 'queued', code };
     });
-    return rows.length > 0 ? formatSection(await Promise.all(rows), input) : null;
+    return rows.length > 0 ? formatSection(rows, input) : null;
   };
 }
 
@@ -139,22 +140,19 @@ function describeBasis(
 ): { readonly version: string; readonly basis: string } {
   const applied = store.applied(name);
   const version = digestParts(sourceDigest, JSON.stringify([hooks, jobs, applied?.desired.digest, applied?.imageIds]));
-  const members = new Set([name]);
+  const members = new Set([name, ...(stacks.get(name)?.dependsOn ?? [])]);
   for (const member of members)
     for (const provider of Object.values(stacks.get(member)?.integrate ?? {})) members.add(provider);
   const archives = [...members].map((member) => state.stack.lastBackups.get(member)?.archive ?? '');
   return { version, basis: `${version} ${digestParts(...archives)}` };
 }
 
-/** As at the gate, a stack that keeps no data is not held up for having none. */
-async function judgeResult({ ctx }: SectionInput, result: Rehearsal): Promise<Row> {
-  const { stack, outcome } = result;
-  if (result.code === 'REHEARSAL_NO_DATA') {
-    const index = await ctx.forStack(stack).observer.observe([getProjectName(stack)]);
-    if (isStateless(ctx.deps.store.applied(stack), index, getProjectName(stack)))
-      return { stack, outcome: 'without data', result };
-  }
-  return { stack, outcome, code: result.code, result };
+/** The status holds up a merge only where the gate would hold the update. */
+function judgeResult({ state }: Dependencies, declared: LoadedStack, result: Rehearsal): Row {
+  const { stack, outcome, code, neverHadData } = result;
+  if (neverHadData) return { stack, outcome: 'without data', result };
+  const isAccepted = outcome === 'inconclusive' && findStackSafeguards(state, declared)?.acceptsInconclusive === true;
+  return { stack, outcome, code, result, isAccepted };
 }
 
 function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): Section {
@@ -163,7 +161,7 @@ function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): 
     return length > 0 ? `${plural(length, 'stack')} ${outcome}` : [];
   });
   const description = `Rehearsal: ${counts.join(', ')}`;
-  const states = rows.map(({ outcome }) => STATES[outcome]);
+  const states = rows.map(({ outcome, isAccepted }) => (isAccepted ? 'success' : STATES[outcome]));
   const missing = isClosed ? [] : rows.filter(({ outcome }) => outcome === 'not rehearsed');
   const finished = rows.filter(({ result }) => result).map(({ stack }) => code(`windlass history ${stack}`));
   return {

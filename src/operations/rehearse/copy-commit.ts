@@ -31,6 +31,7 @@ export async function putCopyCommit(
   { archive, manifest }: Member,
   revision: Revision,
   signal: AbortSignal,
+  leftOut?: readonly string[],
 ): Promise<string> {
   const { state, store, clock } = isolated.deps;
   const { stack, snapshot } = revision;
@@ -70,6 +71,7 @@ export async function putCopyCommit(
   const commit: SyntheticCommit = {
     ...declared,
     subject: `rehearsal of ${snapshot.revision.commit.slice(0, 12)}`,
+    ...(restored.imitation && { imitation: { ...restored.imitation, ...(leftOut && { leftOut }) } }),
     ...(restored.private && { private: restored.private }),
     ...(restored.constraints && { constraints: restored.constraints }),
   };

@@ -1,4 +1,4 @@
-// Lists what a rehearsal does not exercise, and tells whether its archive has anything to run on.
+// Lists what a rehearsal does not exercise.
 import { hasFullFirstBoot } from '../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
@@ -7,19 +7,28 @@ import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { Neighbour } from '../restore/drill/neighbours.ts';
 import type { Revision } from './copy-commit.ts';
 
+const MAX_NAMED = 8;
 const REHEARSED_PHASES = ['pre_update', 'post_update', 'post_deployed', 'test'] as const;
 
-/** The tar of an empty volume has one entry, its root. */
-const isEmpty = ({ contentBytes, entries }: Manifest['payloads'][number]): boolean =>
-  contentBytes === undefined ? entries.count <= 1 : contentBytes === 0;
+/** Says why another stack has no copy, and what would give it one. `failure` is the error of its restore. */
+export function describeAbsence({ stack, use, isDeclared }: Neighbour, failure: string | undefined): string {
+  if (failure !== undefined) return `the copy of stack ${stack} does not come up: ${failure}`;
+  if (use !== 'apart') return `stack ${stack} has no usable archive: run \`windlass backup ${stack}\``;
+  return `stack ${stack} is not copied: ${isDeclared ? 'it shares no network with this one' : 'add it to `dependsOn`'}`;
+}
 
-/** Says why the archive gives the update no data to run on, or returns null. */
-export function explainMissingData({ payloads, databases }: Manifest): string | null {
-  if (databases?.some(({ tables }) => tables.length > 0)) return null;
-  if (payloads.length === 0) return 'the archive holds no volume or folder';
-  return payloads.every(isEmpty) ? 'all volumes and folders in the archive are empty' : null;
+/** Says what a copy that does not come up has lost, and what would help. */
+export function explainIsolation(taken: readonly string[]): string {
+  const more = taken.length > MAX_NAMED ? [`and ${taken.length - MAX_NAMED} more`] : [];
+  const named = [...taken.slice(0, MAX_NAMED), ...more].join('; ');
+  return [
+    `The copy has no way out of its networks${named && `, and differs in this: ${named}`}.`,
+    'To give it a file or folder, list that in `backup.hostPaths` and `archives.hostRoots`, and back up.',
+    'A stack that needs the host itself can use `safeUpdates: when-possible`',
+  ].join(' ');
 }
 
 /** Lists the host access that the sandbox has taken from a copy's services and from the jobs of its update. */
@@ -53,6 +62,9 @@ export function listGaps(update: EvaluatedStack, manifest: Manifest): readonly s
     ...manifest.volumes
       .filter(({ payload, external }) => payload === null && !external && !hasFullFirstBoot(manifest))
       .map(({ key }) => `volume ${key} is not in the archive, so it starts empty`),
+    ...(manifest.mounts ?? [])
+      .filter(({ type, status }) => type === 'project-path' && status === 'excluded')
+      .map(({ service, target }) => `${target} of ${service} is not in the archive, so it has only the files from git`),
     ...(resolved.desired.overlay?.paths ?? [])
       .filter((path) => !copied.some((name) => isWithin(path, name)))
       .map((path) => `${path} has only the files from git, not those of the overlay`),

@@ -1,7 +1,16 @@
-// Gives a deploy the result of its update's rehearsal, from an earlier one where that still holds.
-import { ignoreFault } from '../../core/fault.ts';
+// Gives a deploy the result of its update's rehearsal. It takes the backups that are missing for it, and reuses an earlier
+// result where that still holds.
+import { holdsData } from '../../core/archive/partial.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
+import { isCircumstance } from '../../core/status/circumstance.ts';
+import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { isLeaseLost } from '../../state/lease-scope.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listMembers } from '../restore/drill/copies.ts';
+import { backUpForCopy, findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
+import { compareData } from './missing-data.ts';
 import { rehearse } from './rehearse.ts';
 import { computeRehearsalKey, listRehearsals } from './stored-results.ts';
 
@@ -9,15 +18,82 @@ export const createRehearseAction =
   (parent: OperationContext): RehearseUpdate =>
   async (update, { reusesFailure, ...options }) => {
     const { name: stack, snapshot } = update;
+    const { signal, note } = options;
     const ctx = parent.forStack(stack);
+    const neighbours = await findNeighbours(ctx, stack, signal, update);
+    const problems: string[] = [];
+    const renewed = new Set<string>();
+    const renew = async (name: string): Promise<boolean> => {
+      note(`backing up ${name}, which has no archive that the rehearsal can use`);
+      const isEarlier = neighbours.find((other) => other.stack === name)?.isDeclared ?? true;
+      try {
+        await backUpForCopy(ctx, name, isEarlier, signal);
+        renewed.add(name);
+      } catch (error) {
+        if (!(error instanceof Fault) || signal.aborted || isLeaseLost(error)) throw error;
+        problems.push(ctx.deps.redact(`the backup of ${name} failed: ${error.message}`));
+      }
+      return renewed.has(name);
+    };
     // The rehearsal reports why the archives cannot be read.
-    const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate).catch(ignoreFault);
+    for (const name of listNeededStacks(update, neighbours))
+      if (await lacksUsableArchive(ctx, name, signal).catch(ignoreFault)) await renew(name);
+
+    const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
     const key = members && computeRehearsalKey(update, members, await ctx.observer.observe('known'));
     const earlier = listRehearsals(ctx.deps, stack).find((stored) => key !== null && stored.key === key)?.result;
-    if (earlier && (earlier.outcome === 'passed' || reusesFailure)) {
-      options.note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
+    // A stack may have gained data that no backup covers since it passed.
+    const holds = async (): Promise<boolean> =>
+      (await compareData(ctx, members!.at(-1)!, signal, update)).missing.length === 0;
+    if (earlier && (earlier.outcome === 'passed' ? await holds() : reusesFailure)) {
+      note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
       return earlier;
     }
     const subject = { stack, revision: snapshot.revision.commit, plan: async () => update };
-    return rehearse(ctx, subject, { ...options, trigger: 'deploy', turn: 'wait' });
+    const run = () =>
+      rehearse(ctx, { ...subject, hasNewArchive: renewed.has(stack) }, { ...options, trigger: 'deploy', turn: 'wait' });
+    let result = await run();
+    // Each retry of a deploy would otherwise stop the services again.
+    const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;
+    const isOld = members && !renewed.has(stack) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
+    if (isOld && problems.length === 0 && blamesArchive(result) && (await renew(stack))) result = await run();
+    return result.outcome === 'inconclusive'
+      ? { ...result, message: [...problems, result.message].join('; ') }
+      : result;
   };
+
+/** The stacks whose data a rehearsal needs, with the updated one last. */
+export function listNeededStacks(
+  { name, snapshot }: EvaluatedStack,
+  neighbours: readonly Neighbour[],
+): readonly string[] {
+  const names = new Set([name, ...neighbours.flatMap(({ stack, use }) => (use === 'needed' ? stack : []))]);
+  for (const stack of names)
+    for (const provider of Object.values(snapshot.fleet.stacks.get(stack)?.integrate ?? {})) names.add(provider);
+  return [...names].reverse();
+}
+
+async function lacksUsableArchive(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<boolean> {
+  const { archives } = requireArchiveTools(ctx.deps);
+  const newest = (await archives.store.list()).find(
+    (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
+  );
+  const archive = newest && (await readArchive(archives, newest.id).catch(ignoreFault));
+  if (!archive) return true;
+  const { id, manifest } = archive;
+  const isReplaced = ctx.deps.state.request.restores
+    .list()
+    .some(
+      ({ plan, phase, endedAtMs }) =>
+        plan.target === stack && phase === 'done' && endedAtMs > manifest.madeAtMs && plan.archive !== id,
+    );
+  if (isReplaced) return true;
+  const { missing, live } = await compareData(ctx, { stack, manifest }, signal);
+  return missing.some(({ isCurable }) => isCurable) || (live === 'filled' && !holdsData(manifest));
+}
+
+/** Whether the archive is damaged, or of a version that can no longer be started or brought up to date. */
+const blamesArchive = ({ outcome, step, code }: Rehearsal): boolean =>
+  outcome === 'inconclusive' &&
+  (step === 'restore' || step === 'catch-up') &&
+  (!isCircumstance(code as Fault['code']) || /_(?:DAMAGED|MISSING|CORRUPT|INVALID)$|^IMAGE_/.test(code));

@@ -1,11 +1,14 @@
 // Evaluates a commit as the live stack's update, without leaving a trace in the state.
+import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Source } from '../../ports/source.ts';
 import { OperationContext } from '../context.ts';
 import { listOutgoingStacks } from '../lifecycle/prune.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
+import type { CopyPurpose } from '../restore/drill/sidecars.ts';
 
 export interface RehearsalSubject {
   readonly stack: string;
@@ -15,8 +18,30 @@ export interface RehearsalSubject {
   plan(signal: AbortSignal): Promise<EvaluatedStack>;
   /** Reads the update's files. By default, the context's source does. */
   readonly source?: Pick<Source, 'blob'>;
+  /** Set if the archive was taken for this update, so that it shows what data the stack has. */
+  readonly hasNewArchive?: boolean;
   /** It is stored with the result. */
   readonly basis?: string;
+}
+
+export const hasPendingChange = ({ applied, diff }: EvaluatedStack): boolean =>
+  applied !== null && diff.situation !== 'same' && diff.situation !== 'drift';
+
+/** Tells which services the rehearsal is about. The diff cannot, because it has repairs too. */
+export async function describePurpose(update: EvaluatedStack, manifest: Manifest): Promise<Required<CopyPurpose>> {
+  const { stack, applied, resolved, images, health } = update;
+  const identify = ({ digest, hash, build, mounts }: DesiredService): string =>
+    JSON.stringify([digest ?? hash, build?.digest, mounts.map((mount) => mount.digest)]);
+  const deployed = new Map(applied?.desired.services.map((service) => [service.name, identify(service)]));
+  const isChanged = (service: DesiredService): boolean =>
+    hasPendingChange(update)
+      ? deployed.get(service.name) !== identify(service) || Object.hasOwn(images.updates, service.name)
+      : !manifest.images.some((image) => image.service === service.name && image.reference === service.image);
+  const working = [...deployed.keys()].filter((name) => !health.problems.some(({ service }) => service === name));
+  return {
+    subjects: resolved.desired.services.filter(isChanged).map(({ name }) => name),
+    update: { stack, project: await resolved.project(), working },
+  };
 }
 
 /**

@@ -97,7 +97,8 @@ function recordResult(deps: Dependencies, run: RunRecorder, rehearsal: Rehearsal
   const { outcome, ...event } = RESULTS[rehearsal.outcome];
   const { stack, revision } = rehearsal;
   const message = `the rehearsal ${rehearsal.outcome === 'inconclusive' ? 'was ' : ''}${summarizeRehearsal(rehearsal)}`;
-  publishEvent(deps, { stack, ...event, message, revision });
+  // A stack without data is no reason to warn at each of its updates.
+  publishEvent(deps, { stack, ...event, ...(rehearsal.neverHadData && { level: 'info' as const }), message, revision });
   run.update({ rehearsal });
   run.finish(outcome, rehearsal.outcome === 'failed' ? summarizeRehearsal(rehearsal) : rehearsal.message);
 }

@@ -1,12 +1,14 @@
 // The steps of one rehearsal, and the verdict on how they ended.
 
+import { holdsData } from '../../core/archive/partial.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
-import { asFault, Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
+import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
+import { withDependencies } from '../../core/render/only-services.ts';
 import { formatSize } from '../../core/size.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
-import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { isCircumstance } from '../../core/status/circumstance.ts';
 import type { Rehearsal, RehearsalLimits } from '../../core/status/rehearsal.ts';
 import type { Vault } from '../../ports/vault.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
@@ -19,6 +21,8 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { recordAnonymousVolumes } from '../restore/drill/clean-up.ts';
 import {
+  archiveStatelessNeighbours,
+  type Copies,
   type CopyOptions,
   createIsolatedContext,
   listMembers,
@@ -27,10 +31,13 @@ import {
   testCopy,
   toCopyName,
 } from '../restore/drill/copies.ts';
+import { findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
+import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import type { CopyContexts } from './copy-commit.ts';
-import { explainMissingData, listGaps, listOmittedAccess } from './gaps.ts';
+import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
-import type { RehearsalSubject } from './plan-update.ts';
+import { compareData, hasOnlyEmptyArchives } from './missing-data.ts';
+import { describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 import { TableWatch } from './table-watch.ts';
 import { type CopyUpdate, followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';
@@ -43,23 +50,8 @@ const PREPARATIONS: Readonly<Record<string, string>> = {
   isolate: '',
 };
 
-/** These come from the host or another system, whichever step meets them. */
-const CIRCUMSTANCES: ReadonlySet<FaultCode> = new Set([
-  'CANCELLED',
-  'DISK_TIMEOUT',
-  'FILES_FAILED',
-  'HOST_FILE_UNREADABLE',
-  'IMAGE_PULL_FAILED',
-  'LOCK_HELD',
-  'NOT_FOUND',
-  'OVERLAY_UNAVAILABLE',
-  'PLAN_STALE',
-  'SECRET_STORE_FAILED',
-  'USAGE',
-]);
-
-const isCircumstance = (code: FaultCode): boolean =>
-  isOutageCode(code) || CIRCUMSTANCES.has(code) || /^(?:ARCHIVE|PAYLOAD|GIT|STATE|REHEARSAL)_/.test(code);
+/** These steps fail in the same way whatever the copy has or lacks. */
+const STEPS_WITHOUT_DATA = ['plan', 'pull', 'build'];
 
 export class Trial {
   readonly #ctx: OperationContext;
@@ -77,6 +69,15 @@ export class Trial {
   #gaps: readonly string[] = [];
   /** The host access that the update adds, and that the copy therefore lacks for the first time. */
   #newAccess: readonly string[] = [];
+  /** What the live stack has around it and the copy has not. */
+  #taken: readonly string[] = [];
+  /** The data that should be backed up and is not in the copy. */
+  readonly #missing: string[] = [];
+  #data: 'present' | 'absent' | 'never' = 'present';
+  /** Why the version before the update does not come up in the copy. */
+  #earlierFault: Fault | null = null;
+  /** The services that need the host and have nothing to do with the update. One may fail long after its start. */
+  #bystanders: readonly string[] = [];
 
   constructor(
     ctx: OperationContext,
@@ -103,7 +104,10 @@ export class Trial {
     this.#planned = planned;
 
     this.#step = 'archive';
-    this.#members = await listMembers(ctx.deps, stack, (archive) => (this.#archive = archive), planned.stack.integrate);
+    const neighbours = await findNeighbours(ctx, stack, signal, planned);
+    await archiveStatelessNeighbours(ctx, neighbours, signal);
+    const onArchive = (archive: string) => (this.#archive = archive);
+    this.#members = await listMembers(ctx.deps, stack, onArchive, planned.stack.integrate, neighbours);
     const member = this.#members.at(-1)!;
     this.#gaps = listGaps(planned, member.manifest);
 
@@ -112,12 +116,20 @@ export class Trial {
     const contexts = this.#openContexts(vault);
     const { isolated } = contexts;
     const rehearsal = { memoryBytes: this.#limits.memoryBytes };
-    await restoreCopies(ctx, isolated, { id, members: this.#members, rehearsal }, this.#options);
+    const purpose = await describePurpose(planned, member.manifest);
+    const copies = await restoreCopies(
+      ctx,
+      isolated,
+      { id, members: this.#members, rehearsal, purpose },
+      this.#options,
+    );
+    this.#earlierFault = copies.fault;
     await recordAnonymousVolumes(ctx, id);
+    await this.#checkData(planned, neighbours, copies);
     followLive();
 
     this.#step = 'catch-up';
-    await this.#catchUp(contexts, member, planned);
+    await this.#catchUp(contexts, member, planned, purpose);
 
     this.#step = 'isolate';
     const { store } = ctx.deps;
@@ -127,11 +139,24 @@ export class Trial {
     const omitted = listOmittedAccess(evaluated);
     this.#newAccess = omitted.filter((access) => !before.includes(access));
     const isUpdate = evaluated.diff.changes.length > 0;
-    this.#gaps = [
-      ...(isUpdate ? [] : ['the archive already has this version, so nothing is updated']),
-      ...this.#gaps,
+    this.#gaps = [...(isUpdate ? [] : ['the archive already has this version, so nothing is updated']), ...this.#gaps];
+    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
+    this.#taken = [
+      ...this.#taken,
+      ...leftOut.map((name) => `service ${name} is left out, because it cannot run in isolation`),
       ...omitted,
     ];
+    this.#bystanders = Object.entries(evaluated.resolved.desired.sandbox?.lostAccess ?? {})
+      .filter(([, kinds]) => kinds.some((kind) => kind !== 'path'))
+      .map(([name]) => name)
+      .filter(
+        (name) => !withDependencies(purpose.update.project, [name]).some((one) => purpose.subjects.includes(one)),
+      );
+    if (this.#earlierFault) {
+      if (!isUpdate) throw this.#earlierFault;
+      note?.('the version before the update does not come up on the copy; trying the update anyway');
+      this.#gaps = [...this.#gaps, `the version before the update did not come up: ${this.#earlierFault.message}`];
+    }
 
     const { desired } = evaluated.resolved;
     const databases = listDatabases(planned.stack).filter(({ service }) =>
@@ -149,6 +174,38 @@ export class Trial {
     await testCopy(isolated, this.#copy, this.#options, this.#run.addHook);
   }
 
+  async #checkData(planned: EvaluatedStack, neighbours: readonly Neighbour[], copies: Copies): Promise<void> {
+    const ctx = this.#ctx;
+    const { signal } = this.#options;
+    const copied = this.#members.filter(({ stack }) => !copies.failures.has(stack));
+    for (const neighbour of neighbours.filter(({ stack }) => !copied.some((member) => member.stack === stack))) {
+      const absence = describeAbsence(neighbour, copies.failures.get(neighbour.stack));
+      if (neighbour.use === 'needed') this.#missing.push(absence);
+      else this.#taken = [...this.#taken, absence];
+    }
+    const shared = copies.evaluated.resolved.desired.volumes.filter(({ external }) => external);
+    const { volumes: liveNames = {} } = copies.evaluated.resolved.desired.sandbox?.liveNames ?? {};
+    const lends = ({ manifest }: Member, source?: string): boolean =>
+      manifest.volumes.some(
+        ({ name, payload }) =>
+          payload !== null && name === (source ?? name) && shared.some(({ key }) => liveNames[key] === name),
+      );
+    const needed = copied.filter((member) => member.neighbour?.use !== 'reachable' || lends(member));
+    for (const member of needed) {
+      const isOwn = member === needed.at(-1);
+      const { missing, live } = await compareData(ctx, member, signal, isOwn ? planned : undefined);
+      for (const { source, description } of missing)
+        if (!copied.some((other) => lends(other, source))) this.#missing.push(description);
+      if (this.#data === 'absent' || needed.some(({ manifest }) => holdsData(manifest))) continue;
+      const isEmpty = live === 'empty' || (isOwn && this.#subject.hasNewArchive);
+      this.#data =
+        live === 'none' || (isEmpty && (await hasOnlyEmptyArchives(ctx.deps, member.stack))) ? 'never' : 'absent';
+    }
+    const { hooks } = copies.evaluated.stack;
+    if (copies.fault && hooks['pre_backup']?.length && hooks['post_restore']?.length)
+      this.#missing.push(`the \`post_restore\` hooks, which may load a dump, did not finish: ${copies.fault.message}`);
+  }
+
   #openContexts(vault: Vault): CopyContexts {
     const { deps } = this.#ctx;
     const hostBlobs = new Map<string, Uint8Array>();
@@ -160,10 +217,11 @@ export class Trial {
   }
 
   /** The real update starts from the deployed version, which is newer than an archive that was taken before it. */
-  async #catchUp(contexts: CopyContexts, member: Member, { applied, diff, index }: EvaluatedStack): Promise<void> {
+  async #catchUp(contexts: CopyContexts, member: Member, planned: EvaluatedStack, purpose: CopyPurpose): Promise<void> {
+    const { applied, index, health } = planned;
     const { signal, note } = this.#options;
     // Without a pending change, the way from the archive to the deployed version is the update to rehearse.
-    if (!applied || diff.situation === 'same' || diff.situation === 'drift') return;
+    if (!applied || !hasPendingChange(planned)) return;
     const { revision, images } = member.manifest;
     const pins = readAppliedImages(applied, index);
     const hasSameImages = images.every(({ service, imageId }) => imageId === (pins[service]?.id ?? null));
@@ -172,9 +230,21 @@ export class Trial {
     const evaluated = await planCopyUpdate(contexts, member, deployed, pins, signal);
     if (evaluated.diff.changes.length === 0) return;
     note?.(`updating ${this.#copy} to the deployed ${applied.revision.slice(0, 7)}`);
-    const { failure } = await updateCopy(contexts.isolated, evaluated, this.#run.record.id, this.#options);
-    if (failure) throw failure.fault;
-    await recordAnonymousVolumes(this.#ctx, this.#run.record.id);
+    const { id } = this.#run.record;
+    const started = await startCopy(contexts.isolated, evaluated, {
+      manifest: member.manifest,
+      purpose,
+      evaluate: (leftOut) => planCopyUpdate(contexts, member, deployed, pins, signal, leftOut),
+      deploy: async (version) => {
+        const { failure } = await updateCopy(contexts.isolated, version, id, this.#options);
+        await recordAnonymousVolumes(this.#ctx, id);
+        return failure?.fault ?? null;
+      },
+    });
+    // If both the archived and the live version work, the fault lies in the way between them.
+    if (started.fault && !this.#earlierFault && health.state !== 'failed') throw started.fault;
+    if (started.fault) acceptBrokenCopy(contexts.isolated, started.evaluated, started.fault);
+    this.#earlierFault = started.fault;
   }
 
   /** `error` is what `run` threw, or null. Call this while the copy still exists. */
@@ -204,8 +274,9 @@ export class Trial {
       migrations: this.#update?.migrations ?? [],
       updateMs: this.#update?.durationMs ?? null,
       ...(this.#update?.downtimeMs !== undefined && { downtimeMs: this.#update.downtimeMs }),
-      notExercised: [...new Set([...this.#gaps, ...this.#tables.gaps].map(redact))],
+      notExercised: [...new Set([...this.#gaps, ...this.#taken, ...this.#tables.gaps].map(redact))],
       ...(this.#tables.lost.length > 0 && { lostTables: this.#tables.lost.map(redact) }),
+      ...(!fault && this.#missing.length === 0 && this.#data === 'never' && { neverHadData: true as const }),
       atMs: clock.nowMs(),
       durationMs: clock.nowMs() - startedAtMs,
     };
@@ -218,21 +289,35 @@ export class Trial {
   async #judge(fault: Fault | null): Promise<Pick<Rehearsal, 'outcome' | 'code' | 'message'>> {
     const undecided = (message: string, code: string = fault?.code ?? '') =>
       ({ outcome: 'inconclusive', code, message }) as const;
+    const lack = this.#missing.length > 0 ? `the copy lacks data: ${this.#missing.join('; ')}` : null;
     if (!fault) {
-      const missing = this.#members.map(({ manifest }) => explainMissingData(manifest));
-      return missing.includes(null)
-        ? { outcome: 'passed', code: '', message: 'the update works on a copy of the data' }
-        : undecided(`the update had no data to run on: ${missing.at(-1)}`, 'REHEARSAL_NO_DATA');
+      if (lack) return undecided(lack, 'REHEARSAL_NO_DATA');
+      if (this.#data === 'present')
+        return { outcome: 'passed', code: '', message: 'the update works on a copy of the data' };
+      const why =
+        this.#data === 'never'
+          ? 'the stack has never had any to back up'
+          : `the archive is empty; check the data, and run \`windlass backup ${this.#subject.stack}\``;
+      return undecided(`the update had no data to run on: ${why}`, 'REHEARSAL_NO_DATA');
     }
     if (isCircumstance(fault.code)) return undecided(fault.message);
     if (await this.#hasHitMemoryLimit())
       return undecided(
         `the copy needs more than ${formatSize(this.#limits.memoryBytes)} of memory; raise \`rehearsals.memory\` in windlass.yaml`,
       );
+    if (!STEPS_WITHOUT_DATA.includes(this.#step)) {
+      if (lack) return undecided(`${fault.message}, but ${lack}`);
+      if (this.#earlierFault)
+        return undecided(
+          `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`,
+        );
+      if (this.#bystanders.includes(String(fault.data['service'])))
+        return undecided(`${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`);
+    }
     const preparation = PREPARATIONS[this.#step];
     if (preparation !== undefined) return undecided(preparation + fault.message);
     if (this.#newAccess.length > 0)
-      return undecided(`the update may need what no copy gets (${this.#newAccess.join('; ')}): ${fault.message}`);
+      return undecided(`the update may need what no copy gets: ${fault.message}. ${explainIsolation(this.#newAccess)}`);
     return { outcome: 'failed', code: fault.code, message: fault.message };
   }
 

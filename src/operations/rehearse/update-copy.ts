@@ -46,10 +46,11 @@ export async function planCopyUpdate(
   revision: Revision,
   pins: ImagePins,
   signal: AbortSignal,
+  leftOut?: readonly string[],
 ): Promise<EvaluatedStack> {
   const ctx = contexts.isolated;
   const name = toCopyName(ctx, member.stack);
-  const snapshot = await ctx.reader.read(await putCopyCommit(contexts, member, revision, signal));
+  const snapshot = await ctx.reader.read(await putCopyCommit(contexts, member, revision, signal, leftOut));
   const index = await ctx.observer.observe('known');
   const images = listExactImages(revision.resolved.desired, pins, index);
   const [evaluation] = await ctx.evaluator.evaluate(

@@ -118,7 +118,7 @@ async function runCompose(
     resolution.desiredFields = { ...resolution.desiredFields, privatePaths };
   }
   const stripped = variant.enclosed
-    ? encloseModel(resolution, relocated ?? output, scratch)
+    ? await encloseModel(resolution, relocated ?? output, scratch, context.owners)
     : (withoutPorts(relocated ?? output, variant) ?? relocated);
   if (stripped !== null) {
     const ports = buildPortsOverride(output, variant);

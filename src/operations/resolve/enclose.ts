@@ -1,17 +1,28 @@
 // The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
 
+import { parseProject } from '../../core/compose/project.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
+import type { VolumeOwner } from '../../core/state/desired.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { findBootTarget } from './boot-target.ts';
+import { getStandInDir, planStandIns } from './host-stand-ins.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
 
 /** `model` has the paths of the scratch copy. Throws InvalidStack if the project cannot be isolated. */
-export function encloseModel(resolution: Resolution, model: string, scratch: Scratch): string {
+export async function encloseModel(
+  resolution: Resolution,
+  model: string,
+  scratch: Scratch,
+  owners: readonly VolumeOwner[],
+): Promise<string> {
   const { deps, stack, variant, treeDir } = resolution;
-  const { text, omitted, images, obstacles } = sandboxProject(model, {
+  const { stateDir } = deps.settings;
+  const { copiedFiles, ...standIns } = await planStandIns(resolution, parseProject(model), scratch.root);
+  const { text, obstacles, emptyVolumes, ...described } = sandboxProject(model, {
     ...variant,
+    standIns,
     providers: variant.enclosed ?? [],
     // A later stage gives the copy its own folder for a path that leaves the repository.
     directory: scratch.root,
@@ -24,13 +35,22 @@ export function encloseModel(resolution: Resolution, model: string, scratch: Scr
       summary: `the stack cannot be isolated: ${replaceScratch(obstacle, scratch, treeDir)}`,
       help: 'move those files into the repository',
     });
-  const stagingTree = getTreeDir(deps.settings.stateDir, findBootTarget(deps, stack.name, variant));
+  // Any user of an image must be able to write there. On Swarm, setting the mode would need a shell in the image.
+  const opened = (stack.runtime === 'swarm' ? [] : emptyVolumes)
+    .filter((key) => !owners.some(({ volume }) => volume === key))
+    .map((volume) => ({ volume, mode: '0777', uid: 0, gid: 0 }));
+  resolution.contextFields = { ...resolution.contextFields, owners: [...owners, ...opened] };
+  const stagingTree = getTreeDir(stateDir, findBootTarget(deps, stack.name, variant));
   resolution.desiredFields = {
     ...resolution.desiredFields,
     sandbox: {
-      folders: [...new Set([treeDir, stagingTree]), getDecryptedDir(deps.settings.stateDir, stack.name)],
-      omitted,
-      images,
+      folders: [
+        ...new Set([treeDir, stagingTree]),
+        getDecryptedDir(stateDir, stack.name),
+        getStandInDir(stateDir, stack.name),
+      ],
+      ...described,
+      copiedFiles,
       ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),
     },
   };

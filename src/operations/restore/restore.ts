@@ -46,6 +46,8 @@ export interface RestoreOptions {
   readonly id?: string;
   /** Set if the target takes over from a stopped stack, so that it may hold the only copy of new writes. */
   readonly isHandover?: boolean;
+  /** Replaces the deploy of the restored version, for a copy that need not come up whole. */
+  readonly deploy?: typeof deployForRestore;
 }
 
 export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: string): boolean =>
@@ -200,7 +202,8 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       applied.desired.digest === evaluated.resolved.desired.digest &&
       applied.atMs >= journal.record.startedAtMs &&
       store.attempt(target) === null;
-    const after = isDeployed ? evaluated : await deployForRestore(journal.ctx, evaluated, 'restore', signal);
+    const { deploy = deployForRestore } = options;
+    const after = isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal);
     await dropDeployedUsers(journal);
     updateStackStatus(journal.ctx.deps, target, {
       evaluated: after,

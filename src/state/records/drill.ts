@@ -19,7 +19,7 @@ export interface ActiveDrillRecord {
 export interface LastDrill {
   /** The archive ID, or an empty string if no archive was found. */
   readonly archive: string;
-  /** `partial` means that the drill passed, but an archive leaves out some of its stack's data. */
+  /** `partial` means that the drill passed, but some of the stack's data was not in the archive or not used. */
   readonly outcome: 'verified' | 'partial' | 'failed';
   /** The error code, or an empty string on success. */
   readonly code: string;

@@ -22,6 +22,7 @@ export interface RestoreOverrides {
   readonly secrets?: 'copy' | 'mint';
   /** Isolates a drill's stack from everything except these projects, which are isolated too. */
   readonly enclosed?: readonly string[];
+  readonly imitation?: Variant['imitation'];
   readonly rehearsal?: Variant['rehearsal'];
   /** The target takes the stack's place on another node, so it gets the host paths and external volumes themselves. */
   readonly isSuccessor?: true;

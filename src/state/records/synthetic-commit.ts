@@ -33,6 +33,7 @@ export interface SyntheticCommit {
   /** Set if the services need not run the images that the archive recorded. */
   readonly images?: 'current';
   readonly enclosed?: Variant['enclosed'];
+  readonly imitation?: Variant['imitation'];
   readonly rehearsal?: Variant['rehearsal'];
   readonly private?: Variant['private'];
   /** The original `@secret` expression of each variable that now refers to a restored vault value. */

@@ -85,6 +85,7 @@ async function setUp({ script = 'sleep 2', files = {}, data = 'rows', stacks = [
     ...{ world, sim, forge, written, push, backUp, until, create, stop, readStatus },
     start: () => sim.run(create().start()),
     wait: () => sim.run(clock.sleep(3 * POLL_MS)),
+    world,
     branch: (changes) => commit(source.head, changes),
     open: (changes) => forge.open({ headCommit: commit(source.head, changes) }).headCommit,
     untilStatus: (head, pattern) => until(() => pattern.test(readStatus(head))),
@@ -135,7 +136,8 @@ it('keeps what a failed rehearsal printed off the forge, also after the merge', 
   const merge = t.push(compose('shop', 2));
   t.forge.merge(1, merge);
   await t.until(() => t.written.at(-1).includes('RehearsalFailed'));
-  expect(JSON.stringify(t.sim.deps.store.conditions('shop'))).toContain(CANARY);
+  expect(JSON.stringify(t.listRuns())).toContain(CANARY);
+  expect(JSON.stringify(t.sim.deps.store.conditions('shop'))).not.toContain(CANARY);
   const published = await t.sim.run(collectStatus(t.world.ctx, merge, never));
   t.push(compose('shop', 1));
   await t.until(() => t.written.at(-1).includes('superseded'));
@@ -200,6 +202,7 @@ it("gives way to a deploy's rehearsal, and runs afterwards", async () => {
 
 it('repeats an inconclusive one only for a new archive, and reports within a single pass', async () => {
   const t = await setUp({ data: '' });
+  t.world.data.set('shop_data', 'rows');
   const head = t.open(compose('shop', 2));
   const pass = async () => {
     await t.sim.run(t.create().runOnce());
@@ -226,6 +229,26 @@ it('does not hold the status of a stack that keeps no data', async () => {
   const head = t.open(compose('shop', 2, '', '[]'));
   await t.start();
   await t.untilStatus(head, /^success.*1 stack without data$/);
+});
+
+it('does not hold the status for an inconclusive result that the gate accepts', async () => {
+  const t = await setUp({ data: '', files: { 'shop/stack.yaml': `${HEAD}kind: Stack\nsafeUpdates: when-possible\n` } });
+  t.world.data.set('shop_data', 'rows');
+  const head = t.open(compose('shop', 2));
+  await t.start();
+  await t.untilStatus(head, /^success.*1 stack inconclusive$/);
+});
+
+it.each([
+  ['passed', 'TAG=2\nMODE=a\n', ''],
+  ['not rehearsed', 'TAG=2\nMODE=b\n', ''],
+  ['not rehearsed', 'TAG=2\nMODE=a\n', '    env_file: .env\n'],
+])('reports %s for the env file %j and the keys %j', async (outcome, text, more) => {
+  const t = await setUp({ files: { ...compose('shop', '$TAG', more), 'shop/.env': 'TAG=1\nMODE=a\n' } });
+  const head = t.open({ 'shop/.env': text });
+  await t.start();
+  await t.untilStatus(head, new RegExp(`1 stack ${outcome}$`));
+  expect(t.listRuns()).toHaveLength(outcome === 'passed' ? 1 : 0);
 });
 
 it('refuses the setting without a forge', () => {

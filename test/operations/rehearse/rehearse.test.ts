@@ -254,7 +254,7 @@ describe('the gate', () => {
     });
     expect(failures.get('shop')).toMatchObject({
       code: 'REHEARSAL_FAILED',
-      message: expect.stringContaining('duplicate key'),
+      data: { log: ['duplicate key'] },
     });
     expect(steps.at(-1)).toBe('rehearse');
     expect(steps).not.toContain('materialize');
@@ -279,12 +279,11 @@ describe('the gate', () => {
   });
 
   it('holds an update that cannot be rehearsed, unless the action may fail', async () => {
-    const world = await deployFirst({ settings: GATE }, { hasArchive: false });
+    const world = await deployFirst({ settings: GATE });
+    world.disks.volumes = { id: 'one', path: '/docker', freeBytes: 1 };
     world.sim.source.push(declare({ version: 2, settings: GATE }));
-    expect(await apply(world)).toMatchObject({
-      code: 'REHEARSAL_INCONCLUSIVE',
-      message: expect.stringContaining('windlass backup shop'),
-    });
+    expect(await apply(world)).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+    expect(listRuns(world, 'backup')).toEqual([]);
     world.sim.source.push(declare({ version: 2, settings: GATE.replace('true', 'true, on_failure: continue') }));
     expect(await apply(world)).toBeNull();
   });

@@ -14,6 +14,7 @@ import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { listMissingStandIns, writeStandIns } from '../../resolve/host-stand-ins.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
@@ -32,6 +33,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       // Every later step may start a container.
       assertUnblocked(deps, 'deploy-step', { stack: evaluated.name, desired: evaluated.resolved.desired });
       if (!run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return { satisfied: true };
+      if ((await listMissingStandIns(deps, evaluated.resolved.desired)).length > 0) return { satisfied: false };
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
@@ -53,6 +55,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       // A running container reads a changed file without being created again.
       if (deps.envelope && evaluated.resolved.desired.decrypted) await evaluated.resolved.keepSecrets(ctx.signal);
       await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true });
+      await writeStandIns(deps, evaluated.resolved.desired, ctx.signal);
     },
   };
 }

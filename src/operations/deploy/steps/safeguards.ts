@@ -1,10 +1,8 @@
 // The deploy steps that rehearse an update and back the stack up before it.
-import { listAnonymousMounts, listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
-import { listServiceMounts } from '../../../core/state/service-mounts.ts';
 import { isOutageCode } from '../../../core/status/fault-reason.ts';
-import { type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
+import { isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { findDueSafeguards } from '../../hooks/due-phases.ts';
@@ -41,40 +39,28 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
         // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
         reusesFailure: run.getNewest !== undefined,
       });
-      const fault = judge(result, evaluated);
+      const fault = judge(result);
       const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && result.outcome === 'inconclusive');
       if (fault && !goesOn) throw fault;
-      ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizeRehearsal(result)}`);
+      const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
+      ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };
 }
 
 /** Returns the error that keeps the update from the live stack, or null. */
-function judge(result: Rehearsal, { applied, index, resolved }: EvaluatedStack): Fault | null {
+function judge(result: Rehearsal): Fault | null {
   const { outcome, code, log, stack } = result;
-  if (outcome === 'passed') return null;
-  if (code === 'REHEARSAL_NO_DATA' && isStateless(applied, index, resolved.desired.project)) return null;
+  if (isClear(result)) return null;
   const data = { stack, log };
-  if (outcome === 'failed') {
-    // The last lines are often the only place where a service says why it did not start.
-    const quote = log.length > 0 ? `; its log ends with: ${log.slice(-3).join(' | ')}` : '';
-    return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal(result)}${quote}`, { data });
-  }
+  if (outcome === 'failed')
+    return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal(result)}`, { data });
   const message = `the update cannot be rehearsed: ${result.message}`;
   return new Fault(isOutageCode(code as Fault['code']) ? (code as Fault['code']) : 'REHEARSAL_INCONCLUSIVE', message, {
     data,
   });
 }
-
-/** Such a stack has no data that a rehearsal could miss. */
-export const isStateless = (
-  applied: EvaluatedStack['applied'],
-  index: EvaluatedStack['index'],
-  project: string,
-): boolean =>
-  (applied?.desired.services ?? []).flatMap(listServiceMounts).every(({ isWritable }) => !isWritable) &&
-  listProjectContainers(index, project).every((container) => listAnonymousMounts(container).length === 0);
 
 /** A retry keeps the backup of the first attempt, whose hooks may have changed the data since. */
 export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {

@@ -1,24 +1,32 @@
 // Restores the newest backups of a stack and its providers as isolated copies, for a drill or a rehearsal.
 import type { Manifest } from '../../../core/archive/manifest.ts';
-import { asFault, Fault } from '../../../core/fault.ts';
-import type { Variant } from '../../../core/render/variant.ts';
+import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
+import type { Imitation, Variant } from '../../../core/render/variant.ts';
 import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
+import { isOutageCode } from '../../../core/status/fault-reason.ts';
+import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { putSyntheticCommit } from '../../archive/synthetic-commit.ts';
+import { planNextBackup } from '../../backup/capture/plan-capture.ts';
 import { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { TransferListeners } from '../../transfer-meter.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
+import { deployForRestore, evaluateForRestore } from '../deploy-restored.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
-import { cleanUpDrills } from './clean-up.ts';
+import { cleanUpDrills, recordAnonymousVolumes } from './clean-up.ts';
 import { createDrillVault } from './drill-vault.ts';
+import { backUpForCopy, ignoreUnresolved, type Neighbour } from './neighbours.ts';
+import { acceptBrokenCopy, type CopyPurpose, type StartedCopy, startCopy } from './sidecars.ts';
 
 const SUFFIX = '-drill';
 
@@ -36,6 +44,8 @@ export interface Member {
   readonly stack: string;
   readonly archive: string;
   readonly manifest: Manifest;
+  /** Set if no plug needs it, so that the stack's copy is tried even without it. */
+  readonly neighbour?: Neighbour | undefined;
 }
 
 const listProviders = ({ integrate }: Manifest): Record<string, string> =>
@@ -43,20 +53,22 @@ const listProviders = ({ integrate }: Manifest): Record<string, string> =>
 
 /**
  * Lists providers first and the stack last, each with its newest backup. `plugs` maps further plugs of the stack to
- * their providers. Throws ARCHIVE_MISSING, because a copy never connects to a live provider.
+ * their providers. Throws ARCHIVE_MISSING, because a copy never connects to a live provider. A neighbour without a readable archive
+ * is left out.
  */
 export async function listMembers(
   deps: Dependencies,
   stack: string,
   onArchive: (archive: string) => void,
   plugs: Readonly<Record<string, string>> = {},
+  neighbours: readonly Neighbour[] = [],
 ): Promise<readonly Member[]> {
   const { archives } = requireArchiveTools(deps);
   // The store lists the newest archive first.
   const listed = await archives.store.list();
   const members: Member[] = [];
   const seen = new Set<string>();
-  const add = async (name: string, plug: string | null): Promise<void> => {
+  const add = async (name: string, plug: string | null, neighbour?: Neighbour): Promise<void> => {
     if (seen.has(name)) return;
     seen.add(name);
     const newest = listed.find(
@@ -72,11 +84,27 @@ export async function listMembers(
     if (plug === null) onArchive(newest.id);
     const { manifest } = await readArchive(archives, newest.id);
     const edges = [...Object.entries(listProviders(manifest)), ...(plug === null ? Object.entries(plugs) : [])];
-    for (const [key, provider] of edges) await add(provider, key);
-    members.push({ stack: name, archive: newest.id, manifest });
+    for (const [key, provider] of edges) await add(provider, key, neighbour);
+    for (const other of plug === null ? neighbours : [])
+      if (other.use !== 'apart') await add(other.stack, '', other).catch(ignoreFault);
+    members.push({ stack: name, archive: newest.id, manifest, neighbour });
   };
   await add(stack, null);
   return members;
+}
+
+/** Nobody schedules backups of a stack without data, and taking one stops nothing. */
+export async function archiveStatelessNeighbours(
+  ctx: OperationContext,
+  neighbours: readonly Neighbour[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (const { stack, use, isDeclared, services } of neighbours) {
+    if (use === 'apart' || services.length === 0 || ctx.deps.state.stack.lastBackups.get(stack)) continue;
+    const next = await planNextBackup(ctx, stack, { purpose: 'backup' }, signal).catch(ignoreUnresolved);
+    if (next?.capture.mounts.every(({ status }) => status === 'excluded'))
+      await backUpForCopy(ctx, stack, isDeclared, signal).catch(ignoreFault);
+  }
 }
 
 /** The options that connect a copy to the copies of its providers, and to nothing else. */
@@ -85,13 +113,27 @@ export function encloseWith(ctx: OperationContext, providers: Readonly<Record<st
   return { integrate, enclosed: Object.values(integrate).map(getProjectName) };
 }
 
-/** `id` is that of the run. The caller holds the drill lease, and calls `removeCopies` afterwards, also on failure. */
+export interface CopyRequest extends Pick<Variant, 'rehearsal'> {
+  /** The ID of the run. */
+  readonly id: string;
+  readonly members: readonly Member[];
+  /** That of the last member. With an update, its copy is kept even if it does not come up. */
+  readonly purpose?: CopyPurpose;
+}
+
+export interface Copies extends StartedCopy {
+  /** By stack, why a neighbour's copy could not be restored. */
+  readonly failures: ReadonlyMap<string, string>;
+}
+
+/** The caller holds the drill lease, and calls `removeCopies` afterwards, also on failure. */
 export async function restoreCopies(
   ctx: OperationContext,
   isolatedCtx: OperationContext,
-  { id, members, rehearsal }: { readonly id: string; readonly members: readonly Member[] } & Pick<Variant, 'rehearsal'>,
-  { signal, note = () => {}, onTransfer }: CopyOptions,
-): Promise<void> {
+  request: CopyRequest,
+  options: CopyOptions,
+): Promise<Copies> {
+  const { id, members } = request;
   const { state, clock } = ctx.deps;
   const copies = members.map(({ stack }) => toCopyName(ctx, stack));
   await assertNamesFree(ctx, copies);
@@ -104,22 +146,87 @@ export async function restoreCopies(
     names: copies.flatMap((copy) => [toFirstBootName(copy), copy]),
     pinsBefore: Object.fromEntries(members.map(({ archive }) => [archive, state.archive.pins.get(archive)])),
   });
-  for (const [index, { stack, archive, manifest }] of members.entries()) {
-    signal.throwIfAborted();
-    const target = toCopyName(ctx, stack);
-    note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
-    const sandbox = { ...encloseWith(ctx, listProviders(manifest)), ...(rehearsal && { rehearsal }) };
-    const planned = await planRestore(isolatedCtx, { stack, target, archive, safety: 'none', ...sandbox }, signal);
-    if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
-    await restore(isolatedCtx, planned.plan, {
-      signal,
-      id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
-      onTransfer,
-      // The steps of the restore are what a drill tests, but would only distract from a rehearsal's update.
-      note: rehearsal ? () => {} : note,
-      backup: () => Promise.reject(new Error('a drill has no live data to back up')),
-    });
-  }
+  const failures = new Map<string, string>();
+  const running: EvaluatedStack[] = [];
+  for (const member of members.slice(0, -1))
+    try {
+      // A plug may lead to any service of its provider.
+      const purpose = { subjects: member.neighbour?.services ?? member.manifest.images.map(({ service }) => service) };
+      running.push((await restoreCopy(isolatedCtx, member, { ...request, purpose }, running, options)).evaluated);
+    } catch (error) {
+      if (!member.neighbour || !(error instanceof Fault) || isLeaseLost(error) || isOutageCode(error.code)) throw error;
+      failures.set(member.stack, error.message);
+    }
+  return { ...(await restoreCopy(isolatedCtx, members.at(-1)!, request, running, options)), failures };
+}
+
+/** Lists the networks or volumes that the running copies use, by their live names. */
+const listShared = (running: readonly EvaluatedStack[], section: 'networks' | 'volumes'): Imitation['networks'] =>
+  Object.fromEntries(
+    running.flatMap(({ resolved: { desired } }) => {
+      const used = desired.services.flatMap((service) =>
+        section === 'volumes' ? service.volumes : service.networks.map(({ name }) => name),
+      );
+      return desired[section].flatMap(({ key, name }) => {
+        const liveName = desired.sandbox?.liveNames?.[section][key];
+        return liveName && used.includes(name) ? [[liveName, name]] : [];
+      });
+    }),
+  );
+
+async function restoreCopy(
+  ctx: OperationContext,
+  member: Member,
+  { id, members, rehearsal, purpose = { subjects: [] } }: CopyRequest,
+  running: readonly EvaluatedStack[],
+  { signal, note = () => {}, onTransfer }: CopyOptions,
+): Promise<StartedCopy> {
+  signal.throwIfAborted();
+  const { stack, archive, manifest } = member;
+  const target = toCopyName(ctx, stack);
+  note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
+  const peers = running.filter((other) => other.stack.runtime === manifest.runtime);
+  const imitation = {
+    original: stack,
+    networks: listShared(peers, 'networks'),
+    volumes: listShared(peers, 'volumes'),
+    leftOut: [],
+  };
+  const sandbox = { ...encloseWith(ctx, listProviders(manifest)), imitation, ...(rehearsal && { rehearsal }) };
+  const planned = await planRestore(ctx, { stack, target, archive, safety: 'none', ...sandbox }, signal);
+  if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
+  let started: StartedCopy | undefined;
+  await restore(ctx, planned.plan, {
+    signal,
+    id: `${DRILL_RESTORE_PREFIX}${id}-${members.indexOf(member)}`,
+    onTransfer,
+    // The steps of the restore are what a drill tests, but would only distract from a rehearsal's update.
+    note: rehearsal ? () => {} : note,
+    backup: () => Promise.reject(new Error('a drill has no live data to back up')),
+    async deploy(restoreCtx, first, operation, signal) {
+      started = await startCopy(restoreCtx, first, {
+        manifest,
+        purpose,
+        async evaluate(leftOut) {
+          note(`leaving out ${leftOut.join(', ')}, which cannot run in isolation`);
+          await recordAnonymousVolumes(ctx, id);
+          const commit = { ...planned.plan.made, imitation: { ...imitation, leftOut } };
+          return evaluateForRestore(restoreCtx, target, putSyntheticCommit(ctx.deps.state, commit));
+        },
+        deploy: (evaluated) =>
+          deployForRestore(restoreCtx, evaluated, operation, signal).then(
+            () => null,
+            (error: unknown) => (error instanceof Fault ? error : Promise.reject(error)),
+          ),
+      });
+      const { evaluated, fault } = started;
+      if (fault && !purpose.update) throw fault;
+      if (fault) acceptBrokenCopy(restoreCtx, evaluated, fault);
+      return evaluated;
+    },
+  });
+  if (!started) throw new Error(`the restore of ${target} has ended without a deploy`);
+  return started;
 }
 
 /** Runs the `test` hooks of a copy. Returns false if it has none, and throws if they fail. */

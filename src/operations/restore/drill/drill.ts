@@ -15,6 +15,7 @@ import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
 import { cleanUpDrills } from './clean-up.ts';
 import {
+  archiveStatelessNeighbours,
   type CopyOptions,
   createIsolatedContext,
   listMembers,
@@ -24,6 +25,8 @@ import {
   toCopyName,
 } from './copies.ts';
 import { type TurnOptions, withDrillLease } from './drill-lease.ts';
+import { findNeighbours } from './neighbours.ts';
+import { listLeftOut } from './sidecars.ts';
 
 export interface DrillOptions extends CopyOptions, TurnOptions {
   readonly trigger?: string;
@@ -56,9 +59,12 @@ async function runDrill(
   const { id } = run.start({ operation: 'drill', trigger, revision, digest: '', hooks: [] });
   let archive = '';
   try {
-    const members = await listMembers(deps, stack, (id) => (archive = id));
+    const neighbours = await findNeighbours(ctx, stack, signal);
+    await archiveStatelessNeighbours(ctx, neighbours, signal);
+    const members = await listMembers(deps, stack, (id) => (archive = id), {}, neighbours);
     const isolatedCtx = createIsolatedContext(ctx);
-    await restoreCopies(ctx, isolatedCtx, { id, members }, options);
+    const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members }, options);
+    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
     const health = (await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook))
       ? 'restored, and the `test` hooks passed'
       : 'restored and healthy; the stack has no `test` hooks';
@@ -66,8 +72,14 @@ async function runDrill(
     const counts = (manifest.databases ?? []).map(
       ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
     );
-    const summary = [health, ...counts].join('; ');
-    const uncovered = describeUncoveredData(manifest);
+    const summary = [health, ...counts, ...leftOut.map((name) => `service ${name} cannot run in isolation`)].join('; ');
+    const unread = leftOut.filter(
+      (name) => manifest.mounts?.some(({ service, status }) => service === name && status === 'captured') ?? true,
+    );
+    const uncovered = [
+      ...describeUncoveredData(manifest),
+      ...unread.map((name) => `nothing ran on the data of ${name}`),
+    ];
     const result: Pick<LastDrill, 'outcome' | 'message'> =
       uncovered.length === 0
         ? { outcome: 'verified', message: summary }

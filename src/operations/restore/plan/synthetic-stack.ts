@@ -95,7 +95,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     'fleet.yaml',
     createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
   );
-  const { enclosed, rehearsal } = overrides;
+  const { enclosed, imitation, rehearsal } = overrides;
   const privateData = await planPrivateData(
     input.ctx,
     input.archive,
@@ -113,6 +113,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
+    ...(imitation ? { imitation } : {}),
     ...(rehearsal ? { rehearsal } : {}),
     ...(privateData ? { private: privateData } : {}),
     ...(overrides.images === 'current' ? { images: 'current' as const } : {}),

@@ -1,0 +1,141 @@
+// Compares the data that a live stack has with what its archive gives a copy.
+import { join } from 'node:path';
+import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
+import { toDataKey } from '../../core/archive/lost-data.ts';
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { describeUncoveredData, holdsData } from '../../core/archive/partial.ts';
+import { listMounts } from '../../core/compose/project.ts';
+import { ignoreFault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
+import { getBackupSettings } from '../archive/backup-settings.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import type { DataLocation } from '../backup/capture/data-location.ts';
+import { getNodePaths } from '../backup/capture/host-roots.ts';
+import { cleanPath } from '../backup/capture/live-mounts.ts';
+import { planNextBackup } from '../backup/capture/plan-capture.ts';
+import { listDataMounts } from '../backup/data-locations.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { Member } from '../restore/drill/copies.ts';
+import { ignoreUnresolved } from '../restore/drill/neighbours.ts';
+
+export interface MissingData {
+  /** The name of the volume, or the path. */
+  readonly source: string;
+  /** It ends with what would help. */
+  readonly description: string;
+  /** Whether a new backup would have it. */
+  readonly isCurable: boolean;
+}
+
+export interface DataComparison {
+  readonly missing: readonly MissingData[];
+  /** The storage that a backup would read now. It is only looked at if the archive is empty. */
+  readonly live: 'none' | 'empty' | 'filled';
+}
+
+/** Data that is left out on purpose is not missing. `update` may mount more than the live stack does. */
+export async function compareData(
+  parent: OperationContext,
+  { stack, manifest }: Pick<Member, 'stack' | 'manifest'>,
+  signal: AbortSignal,
+  update?: EvaluatedStack,
+): Promise<DataComparison> {
+  const ctx = parent.forStack(stack);
+  const next = await planNextBackup(ctx, stack, { purpose: 'safety' }, signal).catch(ignoreUnresolved);
+  const help = `run \`windlass backup ${stack}\``;
+  // The deployed version may no longer resolve, and its fix must still be tried. Only the archive can tell then.
+  const recorded = (next && manifest.mounts ? [] : describeUncoveredData(manifest)).map((detail) => ({
+    source: '',
+    description: `${detail}: see \`windlass backups coverage ${stack}\`, and ${help}`,
+    isCurable: next !== null,
+  }));
+  if (!next) return { missing: recorded, live: 'filled' };
+
+  const { locations } = next.capture;
+  const mayHoldData = (source: string, isMounted = true) =>
+    isFilled({ ...ctx.deps, payloads: next.payloads }, source, isMounted, signal);
+  const optOuts = update ? (getBackupSettings(update.stack).volumes?.exclude ?? []) : [];
+  const missing: MissingData[] = [...recorded];
+  for (const data of locations) {
+    const { source, location, verdict, mounts } = data;
+    if (!verdict || verdict.status === 'excluded' || matchesAnyGlob(optOuts, location)) continue;
+    const isCurable = verdict.status === 'captured';
+    // What a service only reads counts if the stack asks for its backup.
+    const isData = mounts.some(({ isWritable }) => isWritable) || data.capture?.identity.kind === 'host';
+    if (!isData || isArchived(manifest, data)) continue;
+    // The path of a Swarm service may be on any host.
+    if (manifest.runtime !== 'swarm' && !(await mayHoldData(source))) continue;
+    const description = isCurable
+      ? `the archive of ${stack} lacks ${formatSourceGlob(location)}: ${help}`
+      : `${verdict.detail}: ${verdict.help}`;
+    missing.push({ source, description, isCurable });
+  }
+  for (const { source, location } of update ? await listForeignData(ctx.deps, update) : []) {
+    const isKnown = locations.some((data) => source === data.source || (data.capture && isWithin(source, data.source)));
+    if (isKnown || matchesAnyGlob(optOuts, location) || !(await mayHoldData(source, false))) continue;
+    const description = `the update adds ${source}, which no backup has yet: add ${formatSourceGlob(location)} to \`backup.volumes.exclude\` if the copy can do without it`;
+    missing.push({ source, description, isCurable: false });
+  }
+
+  const captured = locations.filter(({ capture }) => capture);
+  if (captured.length === 0) return { missing, live: 'none' };
+  for (const { source } of captured)
+    if (holdsData(manifest) || (await mayHoldData(source))) return { missing, live: 'filled' };
+  return { missing, live: 'empty' };
+}
+
+function isArchived({ mounts, payloads }: Manifest, { source, capture, verdict }: DataLocation): boolean {
+  if (mounts?.some((mount) => mount.source === source && mount.status === 'captured')) return true;
+  // A mount inside a folder is judged with that folder, unless the archive left it out.
+  if (!capture) return verdict?.status === 'captured' && !mounts?.some((mount) => mount.source === source);
+  return payloads.some((payload) => toDataKey(payload) === toDataKey(capture.identity));
+}
+
+/** What cannot be read may hold data. */
+async function isFilled(deps: Dependencies, source: string, isMounted: boolean, signal: AbortSignal): Promise<boolean> {
+  const look = async (): Promise<boolean> => {
+    if (source.startsWith('/')) {
+      const info = await (await getNodePaths(deps)).inspect(source);
+      // A path that is mounted exists, even if a controller in a container does not see it.
+      return info ? info.kind !== 'other' && !info.isEmpty : isMounted;
+    }
+    const { payloads } = requireArchiveTools(deps);
+    const volume = { kind: 'volume', name: source } as const;
+    const contents = await payloads.findContents(volume, signal);
+    return contents === 'unknown' ? payloads.findMatch(volume, '*', signal) : contents === 'filled';
+  };
+  return (await look().catch(ignoreFault)) ?? true;
+}
+
+/** Lists what the update can write to outside the stack's own storage, where there may be data before it runs. */
+async function listForeignData(
+  { settings }: Dependencies,
+  { stack, resolved }: EvaluatedStack,
+): Promise<readonly { readonly source: string; readonly location: BackupDataSource }[]> {
+  const { overlay } = resolved.desired;
+  return listMounts(await resolved.project()).flatMap((mount): { source: string; location: BackupDataSource }[] => {
+    if (mount.read_only || SYSTEM_PATHS.test(mount.source)) return [];
+    if (mount.named?.external) return [{ source: mount.named.name, location: { kind: 'volume', name: mount.source } }];
+    const alone = { services: { [mount.service]: { volumes: [mount] } } };
+    const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, alone, overlay);
+    const source = cleanPath(mount.source);
+    if (hostPaths.length > 0) return [{ source, location: { kind: 'host', name: source } }];
+    return folders.flatMap(({ path, location }) =>
+      overlay && source === join(overlay.directory, path) ? { source, location } : [],
+    );
+  });
+}
+
+/** A stack that has lost its data must not pass for one that has none. */
+export async function hasOnlyEmptyArchives(deps: Dependencies, stack: string): Promise<boolean> {
+  const { archives } = requireArchiveTools(deps);
+  for (const entry of await archives.store.list()) {
+    if (entry.kind !== 'archive' || entry.stack !== stack) continue;
+    const archive = await readArchive(archives, entry.id).catch(ignoreFault);
+    if (!archive || holdsData(archive.manifest)) return false;
+  }
+  return true;
+}

@@ -1,0 +1,59 @@
+// Tells a plan which services the backups before an update stop.
+
+import { dumpsInHooks, resolveBackupSettings } from '../archive/backup-settings.ts';
+import { planNextBackup } from '../backup/capture/plan-capture.ts';
+import type { OperationContext } from '../context.ts';
+import { findDueSafeguards, type HookPreview, previewHooks } from '../hooks/due-phases.ts';
+import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { findNeighbours, ignoreUnresolved } from '../restore/drill/neighbours.ts';
+import { listNeededStacks } from './gate.ts';
+
+export async function previewHooksWithStops(
+  ctx: OperationContext,
+  update: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<readonly HookPreview[]> {
+  const hooks = previewHooks(update);
+  const before = hooks.find(({ phase }) => phase === 'pre_update');
+  if (!before) return hooks;
+  const isRehearsed = findDueSafeguards(update, update.attempt).rehearsal !== null;
+  const neighbours =
+    isRehearsed &&
+    (await findNeighbours(ctx.forStack(update.name), update.name, signal, update).catch(ignoreUnresolved));
+  const unarchived = (neighbours ? listNeededStacks(update, neighbours) : []).filter(
+    (stack) => ctx.deps.state.stack.lastBackups.get(stack) === null,
+  );
+  const stops: string[] = [];
+  for (const stack of new Set([...(before.actions.includes('backup') ? [update.name] : []), ...unarchived]))
+    for (const service of await listStoppedByBackup(ctx, stack, signal))
+      stops.push(stack === update.name ? service : `${stack}/${service}`);
+  return hooks.map((hook) => (hook === before && stops.length > 0 ? { ...hook, stops } : hook));
+}
+
+/** It reads only the deployed stack, and assumes that each dump succeeds. The backup itself reports why it cannot be planned. */
+export async function listStoppedByBackup(
+  ctx: OperationContext,
+  name: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const applied = ctx.deps.store.applied(name);
+  if (!applied) return [];
+  const plan = async () => {
+    const { stack } = await loadStackAtRevision(ctx, applied.revision, name);
+    const isCold = dumpsInHooks(stack);
+    const { capture } = await planNextBackup(ctx, name, { purpose: 'backup', isCold }, signal);
+    return { capture, settings: await resolveBackupSettings(ctx, stack, isCold) };
+  };
+  const next = await plan().catch(ignoreUnresolved);
+  if (!next) return [];
+  const { quiesce = {}, databases } = next.settings;
+  const writers = next.capture.captured.flatMap(({ services }) => services);
+  const isStopped = (service: string): boolean =>
+    quiesce[service]
+      ? quiesce[service] !== 'none'
+      : writers.includes(service) && !databases.some((one) => one.service === service);
+  return applied.desired.services
+    .map((service) => service.name)
+    .filter((service) => applied.roles[service] !== 'completed' && isStopped(service));
+}

@@ -1,0 +1,100 @@
+// Decides what a sandboxed copy gets for the paths of the host that are not in its archive, and copies the files.
+import { once } from 'node:events';
+import { dirname, extname, join, resolve } from 'node:path';
+import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
+import type { ComposeProject } from '../../core/compose/project.ts';
+import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { isGranted } from '../../core/host-access/grants.ts';
+import { listGrants } from '../../core/host-access/policy.ts';
+import { isWithin } from '../../core/paths.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import type { StandIns } from '../../core/render/sandbox.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { HostPaths } from '../../ports/host-files.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getStacksDir } from '../stack-paths.ts';
+import type { Resolution } from './resolution.ts';
+
+const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
+/** A share that hangs must not hold up a copy that does not use it. */
+const INSPECT_TIMEOUT_MS = 5_000;
+
+export const getStandInDir = (stateDir: string, copy: string): string =>
+  join(getStacksDir(stateDir), copy, 'host-files');
+
+/** The copy's own paths lie below `ownFolder`. */
+export async function planStandIns(
+  resolution: Resolution,
+  project: ComposeProject,
+  ownFolder: string,
+): Promise<StandIns & { readonly copiedFiles: Readonly<Record<string, string>> }> {
+  const { deps, stack } = resolution;
+  const folders: string[] = [];
+  const files: Record<string, string> = {};
+  const copiedFiles: Record<string, string> = {};
+  const sources = listMountSources(project).filter(({ kind, path }) => kind !== 'device' && !isWithin(path, ownFolder));
+  for (const [path, uses] of Map.groupBy(sources, ({ path }) => path)) {
+    const isTimeZone = TIME_ZONE_FILES.includes(path);
+    if (SYSTEM_PATHS.test(path) && !isTimeZone) continue;
+    const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+    const info = await Promise.race([
+      host.inspect(path).catch(ignoreFault),
+      once(AbortSignal.timeout(INSPECT_TIMEOUT_MS), 'abort').then(() => null),
+    ]);
+    // The engine may see a path that this process does not.
+    const isFolder = info ? info.kind === 'directory' : extname(path) === '' && !isWithin(path, '/etc');
+    if (isFolder && !isTimeZone) folders.push(path);
+    // A task of a Swarm may run on another host than the one that would have the copy.
+    if (info?.kind !== 'file' || stack.runtime === 'swarm') continue;
+    const isReadOnly = uses.every(({ isWritable }) => !isWritable);
+    if (!isTimeZone && !(isReadOnly && (await isPermitted(resolution, host, path, info.realPath)))) continue;
+    if (!(await isReadable(host, info.realPath).catch(ignoreFault))) continue;
+    const copy = join(getStandInDir(deps.settings.stateDir, stack.name), digestParts(path).slice(-16));
+    files[path] = copy;
+    copiedFiles[copy] = info.realPath;
+  }
+  return { folders, files, copiedFiles };
+}
+
+/** Only windlass.yaml permits a file. Links are resolved first, because a container may have made one. */
+async function isPermitted(
+  { deps, variant }: Resolution,
+  host: HostPaths,
+  path: string,
+  real: string,
+): Promise<boolean> {
+  const { stateDir, hostRoots = [], hostAccess } = deps.settings;
+  const isBelow = async (folders: readonly string[]): Promise<boolean> => {
+    const found = await Promise.all(folders.map((folder) => host.inspect(folder).catch(ignoreFault)));
+    return folders.some((folder, index) => isWithin(real, found[index]?.realPath ?? folder));
+  };
+  if (await isBelow([stateDir, deps.archives?.directory ?? stateDir])) return false;
+  const grants = hostAccess && variant.imitation ? listGrants(hostAccess, variant.imitation.original) : [];
+  if (isGranted(grants, { kind: 'paths', name: resolve(path), mode: 'r' })) return true;
+  return isBelow([...hostRoots, ...deps.hostFiles.allowedDirectories]);
+}
+
+/** A file that is too large for a project folder does not count as readable. */
+async function isReadable(host: HostPaths, path: string): Promise<boolean> {
+  for await (const entry of host.walk(path)) return (await entry.blobId()) !== null;
+  return false;
+}
+
+/** Lists the copies that do not exist yet, each with its source. */
+export async function listMissingStandIns({ files }: Dependencies, { sandbox }: Desired) {
+  const all = Object.entries(sandbox?.copiedFiles ?? {});
+  const existing = await Promise.all(all.map(([copy]) => files.exists(copy)));
+  return all.filter((_entry, index) => !existing[index]);
+}
+
+export async function writeStandIns(deps: Dependencies, desired: Desired, signal: AbortSignal): Promise<void> {
+  const locate = (path: string) => ({ kind: 'file', path, within: dirname(path) }) as const;
+  for (const [copy, source] of await listMissingStandIns(deps, desired)) {
+    // The original may have been protected by the folders above it.
+    await deps.plaintextFiles.protect(join(getStacksDir(deps.settings.stateDir), desired.stack));
+    await deps.files.ensureFolder(dirname(copy));
+    // Without root, the copy gets another owner.
+    await deps.payloads?.copyData(locate(source), locate(copy), signal).catch(ignoreCodes('PAYLOAD_UNVERIFIED'));
+  }
+}

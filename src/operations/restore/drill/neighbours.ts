@@ -1,0 +1,151 @@
+// Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, and the databases that it names.
+import { join } from 'node:path';
+import { listDatabases } from '../../../core/databases/declared.ts';
+import { getContainerName } from '../../../core/diff/containers.ts';
+import { ignoreFault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import type { Desired, DesiredService } from '../../../core/state/desired.ts';
+import { listCurrentLeases } from '../../../state/lease-scope.ts';
+import { backup } from '../../backup/backup.ts';
+import type { OperationContext } from '../../context.ts';
+import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { hasBackups } from '../../hooks/stack-safeguards.ts';
+import { InvalidStack } from '../../resolve/invalid-stack.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { getTreeDir } from '../../stack-paths.ts';
+
+const MAX_SCANNED_FILES = 50;
+const MAX_SCANNED_BYTES = 256 * 1024;
+const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
+/** The host in a URL, before a port, or in a setting whose name announces one. */
+const HOST = /(?:\/\/|@|(?:host(?:name)?|server|addr(?:ess)?|url)=)([\w.-]+)(?![\w.-]|:\/\/)|(?<![\w.-])([\w.-]+):\d/gi;
+
+export interface Neighbour {
+  readonly stack: string;
+  /**
+   * - `needed`: the stack names one of its services, and its data belongs in the copy.
+   * - `reachable`: it is copied if it has an archive.
+   * - `apart`: it is not copied.
+   */
+  readonly use: 'needed' | 'reachable' | 'apart';
+  readonly isDeclared: boolean;
+  /** The services that the stack names. */
+  readonly services: readonly string[];
+}
+
+type Version = Pick<HookSubject, 'stack' | 'resolved'>;
+
+/** Each comes after those that it needs itself. Without `update`, the deployed version counts. */
+export async function findNeighbours(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+  update?: Version,
+): Promise<readonly Neighbour[]> {
+  const fleet = (await readCurrentFleet(ctx))?.fleet.stacks ?? new Map<string, LoadedStack>();
+  const found = new Map<string, Neighbour>();
+  const visited = new Set<string>();
+  const visit = async (name: string, given?: Version): Promise<void> => {
+    visited.add(name);
+    const declared = (given?.stack ?? fleet.get(name))?.dependsOn ?? [];
+    const version = given ?? (await loadVersion(ctx, name, signal));
+    const direct = version
+      ? await listDirectNeighbours(ctx, version, declared, fleet)
+      : declared.map((other): Neighbour => ({ stack: other, use: 'reachable', isDeclared: true, services: [] }));
+    for (const neighbour of direct) {
+      if (neighbour.stack === stack || (name !== stack && neighbour.use === 'apart')) continue;
+      if (neighbour.use === 'needed' && !visited.has(neighbour.stack)) await visit(neighbour.stack);
+      if (neighbour.use === 'needed' || !found.has(neighbour.stack)) found.set(neighbour.stack, neighbour);
+    }
+  };
+  await visit(stack, update);
+  return [...found.values()];
+}
+
+export const ignoreUnresolved = (error: unknown): null => (error instanceof InvalidStack ? null : ignoreFault(error));
+
+async function loadVersion(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<Version | null> {
+  const applied = ctx.deps.store.applied(stack);
+  return applied && loadDeployedSubject(ctx, applied, signal).catch(ignoreUnresolved);
+}
+
+async function listDirectNeighbours(
+  ctx: OperationContext,
+  version: Version,
+  declared: readonly string[],
+  fleet: ReadonlyMap<string, LoadedStack>,
+): Promise<readonly Neighbour[]> {
+  const { store, state } = ctx.deps;
+  const { stack, resolved } = version;
+  const { desired } = resolved;
+  const networks = new Set(desired.services.flatMap((service) => service.networks.map(({ name }) => name)));
+  const candidates = [...fleet.values()].flatMap((other) => {
+    if (other.name === stack.name || Object.values(stack.integrate).includes(other.name)) return [];
+    const isNear = other.node === stack.node && other.runtime === stack.runtime;
+    const theirs = isNear ? store.applied(other.name)?.desired : undefined;
+    const reached = theirs?.services.filter((service) => service.networks.some(({ name }) => networks.has(name))) ?? [];
+    const isDeclared = declared.includes(other.name);
+    return isDeclared || reached.length > 0 ? { other, theirs, reached, isDeclared } : [];
+  });
+  if (candidates.length === 0) return [];
+
+  const texts = await listSettings(ctx, version);
+  const words = new Set(texts.flatMap((text) => text.match(/[\w.-]+/g) ?? []));
+  const hosts = new Set(texts.flatMap((text) => [...text.matchAll(HOST)].map(([, a, b]) => a ?? b)));
+  const ownNames = new Set(desired.services.flatMap((service) => listHostNames(desired, service)));
+  return candidates.flatMap(({ other, theirs, reached, isDeclared }): Neighbour | [] => {
+    // On a proxy's network, any common word is the name of some stack's service.
+    const named = reached.filter((service) =>
+      listHostNames(theirs!, service).some((name) => !ownNames.has(name) && (isDeclared ? words : hosts).has(name)),
+    );
+    const neighbour = { stack: other.name, isDeclared, services: named.map(({ name }) => name) };
+    if (isDeclared) {
+      const sharesVolume = theirs?.volumes.some(({ name }) => desired.volumes.some((own) => own.name === name));
+      return {
+        ...neighbour,
+        use: named.length > 0 ? 'needed' : reached.length > 0 || sharesVolume ? 'reachable' : 'apart',
+      };
+    }
+    const isDatabase = ({ name, image }: DesiredService): boolean =>
+      DATABASE.test(name) || DATABASE.test(image) || listDatabases(other).some(({ service }) => service === name);
+    if (named.length === 0) return [];
+    return { ...neighbour, use: !named.some(isDatabase) ? 'apart' : hasBackups(state, other) ? 'needed' : 'reachable' };
+  });
+}
+
+const listHostNames = (desired: Desired, service: DesiredService): readonly string[] => [
+  service.name,
+  desired.swarm ? `${desired.project}_${service.name}` : getContainerName(desired, service, 1),
+  ...service.networks.flatMap(({ aliases }) => aliases),
+];
+
+/** The variables, commands, jobs and mounted files of git, in which a stack can name a host. */
+async function listSettings({ deps }: OperationContext, { stack, resolved }: Version): Promise<readonly string[]> {
+  const { services } = await resolved.project();
+  const tree = getTreeDir(deps.settings.stateDir, stack.name);
+  const mounted = resolved.desired.services.flatMap(({ mounts }) => mounts.map(({ source }) => source));
+  const files = stack.files
+    .filter(({ path }) => path !== stack.place.file && mounted.some((source) => isWithin(join(tree, path), source)))
+    .slice(0, MAX_SCANNED_FILES);
+  const contents = await Promise.all(
+    files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
+  );
+  return [
+    ...Object.values(services).flatMap(({ environment = {}, command, entrypoint, healthcheck }) => [
+      ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
+      ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
+    ]),
+    JSON.stringify(stack.jobs),
+    ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
+  ];
+}
+
+/**
+ * One `apply` holds the leases of all its stacks. Only a stack that is deployed first (`isEarlier`) cannot be deployed
+ * during the backup, so any other then throws LOCK_HELD.
+ */
+export async function backUpForCopy(ctx: OperationContext, stack: string, isEarlier: boolean, signal: AbortSignal) {
+  const isLeased = listCurrentLeases().some(({ stacks }) => stacks?.includes(stack));
+  return backup(ctx, stack, { signal, trigger: 'hook', isNested: isLeased && isEarlier });
+}

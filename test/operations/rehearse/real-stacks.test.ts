@@ -1,0 +1,303 @@
+// Tests on the simulator that rehearsals reach a true verdict on the shapes that real stacks have.
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { stringify } from 'yaml';
+import { createBackupAction } from '../../../src/operations/backup/backup.ts';
+import { createRehearseAction } from '../../../src/operations/rehearse/gate.ts';
+import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
+import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
+import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { captureState } from '../restore/drill-fixture.ts';
+
+const image = 'windlass-test/busybox:1';
+const CRASH = { command: 'sh -c "exit 1"' };
+/** No copy sends this request, so only the real update fails. */
+const FAILING_HOOKS = { pre_update: [{ http: { url: 'http://127.0.0.1:1/' } }] };
+
+const declare = (name, compose, settings = {}) => ({
+  [`${name}/compose.yaml`]: stringify({ volumes: { data: {} }, ...compose }),
+  [`${name}/stack.yaml`]: stringify({ apiVersion: 'windlass/v1', kind: 'Stack', ...settings }),
+});
+
+function createHostFolder(...files) {
+  const root = mkdtempSync(join(tmpdir(), 'wlt-host-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const file of files) {
+    mkdirSync(dirname(join(root, file)), { recursive: true });
+    writeFileSync(join(root, file), file);
+  }
+  return root;
+}
+
+async function deployShop(first = {}, data = 'rows') {
+  const world = new RestoreWorld();
+  onTestFinished(() => world.dispose());
+  const { sim, ctx } = world;
+  ctx.createArchive = createBackupAction(ctx);
+  ctx.rehearseUpdate = createRehearseAction(ctx);
+  const push = (change = {}) => {
+    const { version = 2, app, mounts = [], services, top, settings, files } = { ...first, ...change };
+    const own = { image, working_dir: `/${version}`, volumes: ['data:/data', ...mounts], ...app };
+    return sim.source.push({ ...declare('shop', { services: { app: own, ...services }, ...top }, settings), ...files });
+  };
+  if (first.earlier) {
+    sim.source.push(first.earlier);
+    await sim.apply();
+  }
+  push({ version: 1 });
+  expect([...(await sim.apply()).failures.values()]).toEqual([]);
+  world.data.set('shop_data', data);
+  const listRuns = (operation, stack = 'shop') =>
+    sim.deps.store.runs({ stack }).filter((run) => run.operation === operation);
+  return {
+    world,
+    push,
+    listRuns,
+    backUp: (stack = 'shop') => sim.run(ctx.createArchive(stack, never)),
+    breakService: (name) => sim.world.engine.behaviours.set(name, { kind: 'exit', code: 1 }),
+    async apply(change) {
+      push(change);
+      return (await sim.apply()).failures.get('shop') ?? null;
+    },
+    /** `look` sees the updated copy. */
+    async rehearse(change, look = () => {}) {
+      const subject = createSubject(ctx, 'shop', push(change));
+      const before = captureState(world);
+      const note = (line) => line === 'running the test hooks' && look(sim.world.container('shop-drill-app-1'));
+      const result = await sim.run(rehearse(ctx, subject, { signal: never, trigger: 'test', turn: 'wait', note }));
+      const after = captureState(world);
+      for (const key of ['containers', 'volumes', 'networks', 'data', 'folders', 'applied'])
+        expect(after[key]).toEqual(before[key]);
+      return result;
+    },
+  };
+}
+
+describe('the copy', () => {
+  it('gets empty folders, and copies of only the permitted files', async () => {
+    const host = createHostFolder('media/film', 'open/app.conf', 'closed/key.pem');
+    symlinkSync(join(host, 'closed/key.pem'), join(host, 'open/link.conf'));
+    const t = await deployShop({
+      mounts: ['media:/media', 'open/app.conf:/conf:ro', 'closed/key.pem:/key:ro', 'open/link.conf:/link:ro'].map(
+        (mount) => join(host, mount),
+      ),
+      settings: { backup: { volumes: { exclude: [join(host, 'media')] } } },
+    });
+    t.world.sim.deps.settings.hostRoots = [join(host, 'open')];
+    await t.backUp();
+    const mounts = [];
+    expect(await t.rehearse({}, ({ spec }) => mounts.push(...spec.mounts))).toMatchObject({ outcome: 'passed' });
+    expect(mounts).toMatchObject([
+      { destination: '/data' },
+      { destination: '/media', kind: 'volume' },
+      { destination: '/conf', source: expect.stringContaining('/stacks/shop-drill/') },
+    ]);
+  });
+
+  const VPN = { image, cap_add: ['NET_ADMIN'] };
+  it.each([
+    ['the socket', { image, volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, {}],
+    ['a VPN', VPN, { network_mode: 'service:side', depends_on: ['side'] }],
+    ['the Internet', { image, depends_on: ['app'] }, {}],
+  ])('reaches both verdicts without a sidecar that needs %s', async (_what, side, app) => {
+    const t = await deployShop({ app, services: { side } });
+    await t.backUp();
+    t.breakService('shop-drill/side');
+    const notExercised = expect.arrayContaining([expect.stringContaining('service side is left out')]);
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed', notExercised });
+    expect(await t.rehearse({ app: { ...app, ...CRASH } })).toMatchObject({ outcome: 'failed' });
+  });
+
+  it.each([
+    ['is updated', VPN, { services: { side: { ...VPN, user: '1' } } }],
+    ['has the data of the updated one', { ...VPN, volumes: ['data:/data'] }, {}],
+  ])('keeps a service that %s, and says what it lost', async (_why, side, change) => {
+    const t = await deployShop({ app: { depends_on: ['side'] }, services: { side } });
+    await t.backUp();
+    t.breakService('shop-drill/side');
+    expect(await t.rehearse(change)).toMatchObject({
+      outcome: 'inconclusive',
+      message: expect.stringContaining('NET_ADMIN'),
+    });
+  });
+
+  it.each([
+    ['verified', VPN],
+    ['partial', { ...VPN, volumes: ['data:/data'] }],
+  ])('ends a drill as %s without %j', async (outcome, side) => {
+    const t = await deployShop({ services: { side } });
+    await t.backUp();
+    t.breakService('shop-drill/side');
+    expect(await t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never }))).toMatchObject({ outcome });
+  });
+
+  const withDatabase = (settings, volumes = ['data:/data']) => ({
+    app: { networks: ['shared'], environment: { URL: 'postgres://web:x@postgres/web' } },
+    top: { networks: { shared: { name: 'pg_default', external: true } } },
+    settings,
+    earlier: {
+      ...declare('pg', { services: { postgres: { image, volumes } } }, { backup: { schedule: '0 3 * * *' } }),
+      ...declare(
+        'blog',
+        { services: { web: { image } }, networks: { default: { name: 'pg_default', external: true } } },
+        { dependsOn: ['pg'] },
+      ),
+    },
+  });
+
+  it.each([{ dependsOn: ['pg'] }, {}])('meets a copy of the database that it names, with %j', async (settings) => {
+    const t = await deployShop(withDatabase(settings));
+    t.world.data.set('pg_data', 'tables');
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({
+      outcome: 'inconclusive',
+      message: expect.stringContaining('windlass backup pg'),
+    });
+    await t.backUp('pg');
+    await t.backUp('blog');
+    const seen = {};
+    const result = await t.rehearse({}, ({ networks }) => {
+      seen.networks = networks.map(({ id }) => t.world.sim.world.engine.networks.get(id).name);
+      seen.data = t.world.readMount('pg-drill-postgres-1', '/data');
+    });
+    expect(result.outcome).toBe('passed');
+    expect(seen).toEqual({ networks: ['pg-drill_default'], data: 'tables' });
+    expect(t.listRuns('restore', 'blog-drill')).toEqual([]);
+    t.breakService('pg-drill/postgres');
+    expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive' });
+  });
+
+  it('needs no earlier backup of a stack without data', async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+  });
+
+  it('mounts the copy of a volume that a dependency backs up', async () => {
+    const top = { volumes: { data: {}, theirs: { name: 'pg_data', external: true } } };
+    const t = await deployShop({ ...withDatabase({ dependsOn: ['pg'] }), app: {}, top, mounts: ['theirs:/theirs'] });
+    t.world.data.set('pg_data', 'archived');
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive' });
+    await t.backUp('pg');
+    t.world.data.set('pg_data', 'live');
+    const seen = [];
+    const result = await t.rehearse({}, () => seen.push(t.world.readMount('shop-drill-app-1', '/theirs')));
+    expect(result.outcome).toBe('passed');
+    expect(seen).toEqual(['archived']);
+  });
+
+  it('gets its archives from the gate, whose plan names what they stop', async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+    t.push();
+    expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
+  });
+});
+
+describe('data that is not in the archive', () => {
+  it.each(['the stack has', 'the update adds'])('prevents a pass if %s it', async (who) => {
+    const mounts = [`${createHostFolder('rows')}:/db`];
+    const t = await deployShop(who === 'the stack has' ? { mounts } : {});
+    await t.backUp();
+    const result = await t.rehearse({ mounts });
+    expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_NO_DATA' });
+    expect(result.neverHadData).toBeUndefined();
+  });
+
+  it('does not count while its folder is empty, and then ends the earlier pass', async () => {
+    const host = createHostFolder();
+    const t = await deployShop({ mounts: [`${host}:/db`], settings: { safeUpdates: true } });
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+    writeFileSync(join(host, 'rows'), '1');
+    expect(await t.apply()).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+  });
+
+  it('is backed up by the gate if the archive is merely older than its volume', async () => {
+    const t = await deployShop();
+    await t.backUp();
+    const grown = { mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } };
+    await t.apply(grown);
+    t.world.data.set('shop_more', 'uploads');
+    const update = { ...grown, version: 3, settings: { safeUpdates: true } };
+    expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
+    expect(await t.apply(update)).toBeNull();
+  });
+
+  it('lets `when-possible` go on after a backup, which no message then offers', async () => {
+    const settings = { safeUpdates: 'when-possible' };
+    const t = await deployShop({ mounts: [`${createHostFolder('rows')}:/db`], settings });
+    await t.backUp();
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'inconclusive' }]);
+    expect(t.listRuns('backup')).toHaveLength(2);
+    const { message } = await t.apply({ version: 3, settings: { ...settings, hooks: FAILING_HOOKS } });
+    expect(message).toContain('/db of app');
+    expect(message).not.toContain('--archive');
+  });
+});
+
+describe('safe updates', () => {
+  const settings = { safeUpdates: true };
+
+  it('hold a failing update also with `when-possible`', async () => {
+    const t = await deployShop({ settings: { safeUpdates: 'when-possible' } });
+    expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
+  });
+
+  it.each(['archived', 'deployed'])('let the fix of a broken %s version through', async (which) => {
+    const t = await deployShop();
+    await t.backUp();
+    if (which === 'deployed') await t.apply();
+    t.breakService(image);
+    expect(await t.apply({ version: 3, settings })).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+    expect(await t.apply({ app: { image: 'windlass-test/busybox:2' }, settings })).toBeNull();
+    expect(t.listRuns('rehearsal')[0].outcome).toBe('succeeded');
+  });
+
+  it('replace an archive that turns out to be damaged', async () => {
+    const t = await deployShop({ settings });
+    await t.backUp();
+    rmSync(join(t.world.sim.dir, 'archives/blobs/sha256'), { recursive: true });
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }, { outcome: 'inconclusive' }]);
+  });
+
+  it('pass a stack that has never had data, but not one that has lost it', async () => {
+    const t = await deployShop({ settings }, '');
+    expect(await t.apply()).toBeNull();
+    expect(await t.rehearse({ version: 3 })).toMatchObject({ outcome: 'inconclusive', neverHadData: true });
+    t.world.data.set('shop_data', 'rows');
+    expect(await t.apply({ version: 3 })).toBeNull();
+    expect(t.listRuns('rehearsal')[0].outcome).toBe('succeeded');
+    t.world.data.set('shop_data', '');
+    await t.backUp();
+    expect(await t.apply({ version: 4 })).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+  });
+
+  it.each([
+    ['signal:HUP', false, 0],
+    ['signal:HUP', true, 0],
+    ['ignore', false, 0],
+    ['restart', false, 1],
+  ])('give a changed file with %s (hook: %s) %i rehearsals', async (onFileChange, hasHook, count) => {
+    const hooks = hasHook ? { pre_update: [{ exec: { service: 'app', command: 'true' } }] } : {};
+    const app = { 'x-windlass': { onFileChange } };
+    const t = await deployShop({
+      app,
+      mounts: ['./conf:/conf:ro'],
+      files: { 'shop/conf': 'old' },
+      settings: { ...settings, hooks },
+    });
+    await t.backUp();
+    expect(await t.apply({ version: 1, files: { 'shop/conf': 'new' } })).toBeNull();
+    expect(t.listRuns('rehearsal')).toHaveLength(count);
+    expect(t.listRuns('backup')).toHaveLength(count + 1);
+  });
+});
