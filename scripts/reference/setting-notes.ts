@@ -12,6 +12,7 @@ const under = (parent: string, notes: Notes): Notes => Object.fromEntries(Object
 
 const WINDOW: Notes = {
   allow: 'when the window opens',
+  deny: 'when a freeze begins; a window has either this or `allow`',
   duration: 'how long it stays open',
   timezone: ['a time zone such as Europe/Berlin', 'UTC'],
 };
@@ -127,7 +128,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       'schedule.timezone': ['the IANA time zone of the schedule', 'UTC'],
       timeout: ['the time limit of a deploy', '10m'],
       settle: ['how long a stack must stay healthy for a deploy to succeed', '10s'],
-      windows: 'the deploy windows of stacks that declare none',
+      windows: 'the `allow` windows of stacks that declare none, and `deny` windows for all stacks',
       ...under('windows[]', WINDOW),
     }),
     ...under('vault', {

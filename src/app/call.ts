@@ -9,6 +9,8 @@ export interface Call {
   readonly stop: AbortSignal;
   /** Identifies the caller in the history of a deploy, for example `cli`. */
   readonly trigger: string;
+  /** The login name of the person who runs the command, where `trigger` does not name the caller. */
+  readonly user?: string | undefined;
   /** Receives progress messages, with secrets redacted. */
   readonly note: (line: string) => void;
   /** Receives frequent progress of a backup or restore, and null at its end. Without it, `note` gets occasional lines. */

@@ -46,10 +46,14 @@ export class ActiveRevision {
     return hold !== null && isRestoredHold(hold) && this.isRequestStack(stack.name) ? null : hold;
   }
 
-  /** Whether a hold forbids even the repair of the applied revision. The hold of a finished restore does not. */
+  /** Returns the hold that forbids even the repair of the applied revision. The hold of a finished restore does not. */
+  findHealHold(stack: LoadedStack, restoring?: readonly RestoreRecord[]): Hold | null {
+    const hold = this.findHold(stack, restoring);
+    return hold && !isRestoredHold(hold) ? hold : null;
+  }
+
   blocksHeal(stack: LoadedStack): boolean {
-    const hold = this.findHold(stack);
-    return hold !== null && !isRestoredHold(hold);
+    return this.findHealHold(stack) !== null;
   }
 
   /** Lists the stacks that a request created and git does not declare. */

@@ -1,6 +1,6 @@
 // Acts on the evaluations of a pass: updates the status of the stacks that need no work, and queues the others.
 import type { Fault } from '../core/fault.ts';
-import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
+import { bindRestoreHolds, findBoundHold } from '../operations/reconcile/bound-holds.ts';
 import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
@@ -39,7 +39,7 @@ export class Dispatcher {
   /** Call this before the engine is observed. */
   beginPass(snapshot: FleetSnapshot, trigger: string): Pass {
     const { deps, queue } = this.#scope;
-    updateRestoreHolds(deps, snapshot);
+    bindRestoreHolds(deps, snapshot);
     return { trigger, restoring: listUnfinishedRestores(deps), mark: queue.mark() };
   }
 
@@ -77,10 +77,10 @@ export class Dispatcher {
     if (queue.isBusy(name)) return evaluation.kind === 'evaluated' && this.#parts.deploys.isOutdated(evaluation.stack);
     if (evaluation.kind === 'evaluated') {
       const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
-      // Only a reconcile evaluates the restored revision, which may have drifted.
+      // Only a reconcile evaluates the restored revision, which may have drifted, and ends a hold.
       const declared = revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack;
       const hold = declared === evaluation.stack ? facts.hold : revision.findHold(declared, restoring);
-      if ((hold && isRestoredHold(hold)) || (facts.needsWork && !facts.hold)) return true;
+      if ((hold && isRestoredHold(hold)) || findBoundHold(deps, name) || (facts.needsWork && !facts.hold)) return true;
       reporter.updateStatus(name, evaluation, getIdleOutcome(facts));
       return false;
     }

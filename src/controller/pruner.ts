@@ -1,10 +1,12 @@
-// Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
+// Prunes a node's stacks that git no longer declares, unless the guard, a window or other work on them prevents it.
 import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';
+import { checkDeployWindows, type DeployWindow, toWindowOutcome } from '../core/status/deploy-window.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { uninstallUndeclared } from '../operations/lifecycle/prune.ts';
 import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { listRemovalWindows } from '../operations/lifecycle/removal-windows.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -43,6 +45,8 @@ export class Pruner {
       for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });
       return;
     }
+    const windows = new Map<Applied, readonly DeployWindow[]>();
+    for (const applied of removable) windows.set(applied, await listRemovalWindows(ctx, snapshot.fleet, applied));
     const { failures, kept } = await uninstallUndeclared(ctx, removable, {
       trigger,
       revision: snapshot.revision.commit,
@@ -51,11 +55,13 @@ export class Pruner {
       // A commit that arrived meanwhile may declare the stack again.
       shouldKeep: (applied) =>
         this.#scope.revision.isManaged(applied.stack) ||
+        this.#deferToWindow(applied, windows.get(applied) ?? []) ||
         this.#deferToSuccessor(applied, handovers) ||
         this.#deferToOtherWork(applied, trigger),
       onEvent: (event) => reporter.logEvent(event),
     });
     for (const { predecessor, successor } of kept) {
+      if (this.#waitsForWindow(successor)) continue;
       const message = `kept until stack ${successor}, which replaces it, is deployed; run \`windlass prune ${predecessor.stack}\` to remove it now`;
       // A successor that is merely on its way needs no attention.
       if (
@@ -68,11 +74,26 @@ export class Pruner {
     for (const [stack, { code }] of failures) if (code === 'LOCK_HELD') queue.addAfter(stack, RETRY_MS, trigger);
   }
 
+  #deferToWindow({ stack }: Applied, windows: readonly DeployWindow[]): boolean {
+    const { deps, queue, reporter } = this.#scope;
+    const window = checkDeployWindows(windows, deps.clock.nowMs());
+    if (window.open) return false;
+    const result = reporter.updateStatus(stack, null, toWindowOutcome(window));
+    if (result.kind === 'after') queue.hintAfter(stack, result.ms, 'schedule');
+    return true;
+  }
+
+  /** Such a successor needs no attention. */
+  #waitsForWindow(stack: string): boolean {
+    return this.#scope.deps.store.conditions(stack).some(({ reason }) => reason === 'OutsideWindow');
+  }
+
   /** A stack keeps running until its successor uninstalls it as part of a deploy. */
   #deferToSuccessor(applied: Applied, handovers: readonly Handover[]): boolean {
     const { deps, reporter } = this.#scope;
     const handover = handovers.find(({ predecessor }) => predecessor.stack === applied.stack);
     if (!handover) return false;
+    if (this.#waitsForWindow(handover.successor)) return true;
     const ready = deps.store.conditions(handover.successor).find(({ type }) => type === 'Ready');
     const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune ${applied.stack}\` to remove it now`;
     // The successor's status may not be stored yet, but one that lacks its data is known to be blocked.

@@ -2,7 +2,7 @@
 
 import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
-import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
+import { bindRestoreHolds } from '../operations/reconcile/bound-holds.ts';
 import { acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
 import { checkRevision } from '../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -149,7 +149,7 @@ export class SourceReconciler {
     // Accepting the mirror's old tip does not end an outage of the source.
     if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
     // The next commit may arrive before the resync of this one starts.
-    updateRestoreHolds(deps, revision.snapshot);
+    bindRestoreHolds(deps, revision.snapshot);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
     return true;

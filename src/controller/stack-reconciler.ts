@@ -13,6 +13,8 @@ import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
+import { listPredecessorWindows } from '../operations/lifecycle/removal-windows.ts';
+import { endBoundHold } from '../operations/reconcile/bound-holds.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
@@ -120,6 +122,8 @@ export class StackReconciler {
     const index = await monitor.observeStack(name);
     if (!index) return DONE;
     try {
+      // If the hold ended elsewhere, a reconcile of the commit before could deploy what the hold kept out.
+      await endBoundHold(ctx, name, snapshot);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
       monitor.reportError(error);
@@ -152,7 +156,7 @@ export class StackReconciler {
         return this.#reconcileSnapshot(name, triggers);
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
     }
-    // The hold is bound to the declaration in git, which a rolled back stack is not evaluated at.
+    // A rolled back stack is not evaluated at its declaration in git.
     const declared = { ...evaluation, snapshot, stack: snapshot.fleet.stacks.get(name) ?? evaluation.stack };
     const hold = revision.findHold(declared.stack, run.restoring);
     if (hold && isRestoredHold(hold))
@@ -179,7 +183,7 @@ export class StackReconciler {
   async #healDuringBackoff(run: Reconcile): Promise<ReconcileResult> {
     const { deps, ctx, revision } = this.#scope;
     const stack = revision.snapshot?.fleet.stacks.get(run.name);
-    if (stack && revision.findHold(stack, run.restoring)) return DONE;
+    if (stack && revision.findHealHold(stack, run.restoring)) return DONE;
     const blockage = this.#blockages.get(run.name);
     const applied = deps.store.applied(run.name);
     if (!blockage || !applied) return DONE;
@@ -213,7 +217,7 @@ export class StackReconciler {
     // A heal that failed is repeated after its backoff, unless it is itself what is blocked.
     const retriesHeal = !queue.isEarly(name) && !(evaluated && isAtAppliedState(evaluated));
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
-    const mayHeal = drifted && !revision.findHold(drifted.stack, run.restoring);
+    const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
     const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
     if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
     await this.#partialHealer.abandonStops(name, blockage, index);
@@ -243,16 +247,19 @@ export class StackReconciler {
   }
 
   async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
-    const { deps, revision, reporter } = this.#scope;
+    const { deps, ctx, revision, reporter } = this.#scope;
     const { name, stack } = evaluated;
+    const predecessorWindows = await listPredecessorWindows(ctx, evaluated, run.snapshot);
     const interrupted = this.#parts.recovery.takeInterruptedHookFault(
       name,
       evaluated.resolved.desired.digest,
       evaluated.attempt?.operation ?? 'deploy',
     );
     const blocker = this.#parts.dependencyGate.findBlocker(evaluated);
-    const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker);
-    const decision = decide(facts, CONTROLLER_POLICY);
+    const findHold = (restoring?: readonly RestoreRecord[]) =>
+      run.blockage ? revision.findHealHold(stack, restoring) : revision.findHold(stack, restoring);
+    const facts = collectStackFacts(deps, evaluated, findHold(run.restoring), blocker);
+    const decision = decide({ ...facts, predecessorWindows }, CONTROLLER_POLICY);
     const grace = this.#partialHealer.trackStops(evaluated);
     if (decision.kind === 'skip') return this.#report(run, evaluated, decision.outcome);
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
@@ -282,10 +289,10 @@ export class StackReconciler {
       stack: name,
     });
     // Check the holds again just before the lease is taken, because a restore may have started.
-    const hold = revision.findHold(stack);
+    const hold = findHold();
     if (hold) return this.#report(run, evaluated, getHoldOutcome(hold));
     const fault = await this.#deploy(run, evaluated, interrupted);
-    return this.#finish(run, evaluated, { ...facts, hold: revision.findHold(stack) }, fault);
+    return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
   }
 
   /** Returns the deploy's error, or null if it succeeded. */

@@ -11,6 +11,7 @@ import { fenceDependencies } from './fenced-ports.ts';
 import type { EngineObserver } from './nodes/engine-observer.ts';
 import { EffectiveRevisions } from './reconcile/effective-revision.ts';
 import { StackEvaluator } from './reconcile/evaluator.ts';
+import { StackVersions } from './reconcile/stack-versions.ts';
 import type { EvaluatedStack } from './resolve/evaluated-stack.ts';
 import { Resolver } from './resolve/resolver.ts';
 import { withSecretRedirects } from './restore/first-boot-secrets.ts';
@@ -34,6 +35,7 @@ export type RehearseUpdate = (
 /** What the contexts of all nodes have in common. */
 interface SharedServices {
   readonly reader: FleetReader;
+  readonly versions: StackVersions;
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
   rehearseUpdate?: RehearseUpdate | undefined;
@@ -44,6 +46,7 @@ interface SharedServices {
 export class OperationContext {
   readonly deps: Dependencies;
   readonly reader: FleetReader;
+  readonly versions: StackVersions;
   readonly resolver: Resolver;
   readonly evaluator: StackEvaluator;
   readonly revisions: EffectiveRevisions;
@@ -58,12 +61,18 @@ export class OperationContext {
     const deps = shared ? fenced : withRestoredStacks(fenced);
     this.deps = deps;
     this.node = createNode(deps.node ?? LOCAL_NODE, deps, () => this.reader.declaresSwarm(this.node.name));
-    this.#shared = shared ?? { reader: new FleetReader(deps), contexts: new Map(), createArchive: null };
+    this.#shared = shared ?? {
+      reader: new FleetReader(deps),
+      versions: new StackVersions(deps, (node) => this.forNode(node).deps),
+      contexts: new Map(),
+      createArchive: null,
+    };
     this.#shared.contexts.set(this.node.name, this);
     this.reader = this.#shared.reader;
+    this.versions = this.#shared.versions;
     this.resolver = new Resolver(deps);
     this.evaluator = new StackEvaluator(deps, this.resolver, this.node, this);
-    this.revisions = new EffectiveRevisions(deps, this.reader, this.evaluator);
+    this.revisions = new EffectiveRevisions(deps, this.reader, this.evaluator, this.versions);
     this.observer = this.node.observer;
   }
 

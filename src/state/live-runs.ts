@@ -21,3 +21,10 @@ export function listLiveRuns(
   const searched = filter.limit < MAX_RUNS ? store.runs({ ...filter, limit: MAX_RUNS }) : newest;
   return searched.filter(isLive).slice(0, filter.limit);
 }
+
+/** Returns the log that the last finished deploy has kept, or a run after it. */
+export const findKeptLog = (store: Store, stack: string): RunRecord['log'] =>
+  listLiveRuns(store, { stack, limit: MAX_RUNS }).find(
+    ({ log, operation, outcome }) =>
+      log || (operation === 'deploy' && (outcome === 'succeeded' || outcome === 'failed')),
+  )?.log;

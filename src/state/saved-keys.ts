@@ -22,5 +22,10 @@ export const listUnsavedKeys = ({ controller, source, archive, notify }: State):
 /** The further ones change without any change to the fleet. */
 export const listUnmarkedKeys = (state: State): readonly string[] => [
   ...listUnsavedKeys(state),
-  ...toKeys([state.stack.resolveMetadata, state.stack.imageChecks, state.archive.replicaFailures]),
+  ...toKeys([
+    state.stack.resolveMetadata,
+    state.stack.comparedCommits,
+    state.stack.imageChecks,
+    state.archive.replicaFailures,
+  ]),
 ];

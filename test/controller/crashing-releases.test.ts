@@ -12,26 +12,31 @@ const isStalled = () =>
   fleet.sim.deps.store.conditions('shop').some(({ type, status }) => type === 'Stalled' && status === 'True');
 const countAttempts = () => fleet.sim.deps.store.attempt('shop')?.count ?? 0;
 
-it.each(['exit1', 'unhealthy'] as const)('limits the attempts of a start-first release: %s', async (behaviour) => {
-  fleet = new OutageFleet();
-  const settings = 'oneShotAttempts: 2\nhooks: { pre_update: [{ sleep: 1s }] }';
-  await fleet.install(fleet.shop({ web, settings }));
-  const { world } = fleet.sim;
-  const serving = world.container('shop-web-1').id;
-  world.setBehaviour('windlass-test/web:2', behaviours[behaviour]);
-  fleet.push(fleet.shop({ version: 2, web, settings }));
-  await fleet.until(isStalled);
-  await fleet.restart();
-  await fleet.pass(30_000);
-  expect(countAttempts()).toBe(2);
-  expect(world.container('shop-web-1')).toMatchObject({ id: serving, state: 'running' });
+const FAILURES = { ...behaviours, 'no start': { kind: 'refuse', message: 'executable file not found' } } as const;
 
-  world.setBehaviour('windlass-test/web:2', null);
-  resetOneShotAttempts(fleet.sim.deps, 'shop');
-  expect(isStalled()).toBe(false);
-  await fleet.restart();
-  await fleet.until(() => fleet.readReady()?.status === 'True');
-});
+it.each(['exit1', 'unhealthy', 'no start'] as const)(
+  'limits the attempts of a start-first release: %s',
+  async (behaviour) => {
+    fleet = new OutageFleet();
+    const settings = 'oneShotAttempts: 2\nhooks: { pre_update: [{ sleep: 1s }] }';
+    await fleet.install(fleet.shop({ web, settings }));
+    const { world } = fleet.sim;
+    const serving = world.container('shop-web-1').id;
+    world.setBehaviour('windlass-test/web:2', FAILURES[behaviour]);
+    fleet.push(fleet.shop({ version: 2, web, settings }));
+    await fleet.until(isStalled);
+    await fleet.restart();
+    await fleet.pass(30_000);
+    expect(countAttempts()).toBe(2);
+    expect(world.container('shop-web-1')).toMatchObject({ id: serving, state: 'running' });
+
+    world.setBehaviour('windlass-test/web:2', null);
+    resetOneShotAttempts(fleet.sim.deps, 'shop');
+    expect(isStalled()).toBe(false);
+    await fleet.restart();
+    await fleet.until(() => fleet.readReady()?.status === 'True');
+  },
+);
 
 it('keeps trying a start-first release while the old one is broken too', async () => {
   fleet = new OutageFleet();

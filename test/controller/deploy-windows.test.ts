@@ -1,5 +1,6 @@
 // Deploy windows under the controller, with a simulated clock.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createPlan } from '../../src/app/deployments/plan.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { DeployWindow } from '../../src/core/status/deploy-window.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
@@ -7,6 +8,11 @@ import { SimEnvironment } from '../sim/sim-environment.ts';
 const HOUR = 3_600_000;
 const web = (image: string) => `services:\n  web:\n    image: windlass-test/${image}\n`;
 const NIGHT: DeployWindow = { allow: '0 22 * * *', durationMs: 4 * HOUR, timezone: 'UTC' };
+const stack = (window: string) => `apiVersion: windlass/v1\nkind: Stack\nwindows: [${window}]\n`;
+const FREEZE = '{ deny: "0 20 * * *", duration: 2h }';
+const FROZEN_FLEET = { 'fleet.yaml': `apiVersion: windlass/v1\nkind: Fleet\ndefaults: { windows: [${FREEZE}] }\n` };
+const OPEN_STACK = { 'stacks/shop/stack.yaml': stack('{ allow: "0 20 * * *", duration: 4h }') };
+const FROZEN_STACK = { 'stacks/shop/stack.yaml': stack(FREEZE) };
 
 describe('a deploy window', () => {
   let sim: SimEnvironment;
@@ -31,8 +37,12 @@ describe('a deploy window', () => {
   const readImage = () => sim.world.containersOf('shop').map((container) => container.spec.image)[0];
 
   /** Installs the stack without windows, then pushes a change under the controller's `windows` or those in `files`. */
-  async function pushUnder(windows: readonly DeployWindow[], files: Record<string, string>): Promise<void> {
-    sim.source.push({ 'stacks/shop/compose.yaml': web('busybox:1') });
+  async function pushUnder(
+    windows: readonly DeployWindow[],
+    files: Record<string, string | null>,
+    installed = {},
+  ): Promise<void> {
+    sim.source.push({ 'stacks/shop/compose.yaml': web('busybox:1'), ...installed });
     await sim.apply();
     sim.deps = { ...sim.deps, settings: { ...sim.deps.settings, windows } };
     controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
@@ -50,6 +60,13 @@ describe('a deploy window', () => {
       },
     ],
     ['of the controller', [NIGHT], {}],
+    ['that the controller freezes', [{ deny: '0 20 * * *', durationMs: 2 * HOUR, timezone: 'UTC' }], OPEN_STACK],
+    ['that the fleet freezes', [], { ...OPEN_STACK, ...FROZEN_FLEET }],
+    [
+      "of the controller, beside a stack's freeze,",
+      [NIGHT],
+      { 'stacks/shop/stack.yaml': stack('{ deny: "0 3 * * *", duration: 1h }') },
+    ],
   ];
   it.each(cases)('%s holds a change back until it opens, and heals drift meanwhile', async (_whose, windows, files) => {
     await pushUnder(windows, files);
@@ -62,6 +79,24 @@ describe('a deploy window', () => {
     expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(21);
     await until(() => readImage() === 'windlass-test/web:1');
     expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(22);
+  });
+
+  it.each([
+    ["a removal, by the stack's last windows", FROZEN_STACK, {}],
+    ['a removal, by a new freeze of the fleet', {}, FROZEN_FLEET],
+    ['a rename, by the windows of the old name', FROZEN_STACK, { 'store/compose.yaml': web('busybox:1') }],
+    [
+      'a rename, by the windows of the new name',
+      {},
+      { 'store/compose.yaml': web('busybox:1'), 'store/stack.yaml': stack(FREEZE) },
+    ],
+  ])('holds back %s', async (_, installed, files) => {
+    await pushUnder([], { 'stacks/shop': null, ...files }, { ...installed, 'blog/compose.yaml': web('web:2') });
+    expect((await createPlan(sim.ctx)).closedWindows).toBeDefined();
+    const isRenamed = () => sim.world.containersOf('store').length > 0;
+    await until(() => readImage() === undefined || isRenamed());
+    expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(22);
+    await until(() => readImage() === undefined && isRenamed() === 'store/compose.yaml' in files);
   });
 
   it('is not needed to heal the applied revision while the newest one is invalid', async () => {

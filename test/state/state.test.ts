@@ -10,6 +10,10 @@ const KEYS = {
     uninstallPhases: 'uninstalling/',
     previous: 'previous/',
     rollbacks: 'refused/',
+    resumedRollbacks: 'resumed/',
+    heldCommits: 'held-commit/',
+    comparedCommits: 'compared-commits/',
+    windows: 'windows/',
     imageChecks: 'image-check/',
     rejectedImages: 'rejected-images/',
     leftData: 'left-data/',
@@ -237,7 +241,11 @@ describe('clearStack', () => {
     store.putWritten('shop', { 'a.conf': 'line' });
     state.clearStack('shop', occasion);
     const deleted = keys.filter((key) => store.value(key) === undefined);
-    expect(deleted.sort()).toEqual([...NESTED, 'health/', ...prefixes].map((prefix) => toKey(prefix, 'shop')).sort());
+    expect(deleted.sort()).toEqual(
+      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', ...prefixes]
+        .map((prefix) => toKey(prefix, 'shop'))
+        .sort(),
+    );
     expect(store.written('shop')).toEqual({});
   });
 });

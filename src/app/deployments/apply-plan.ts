@@ -11,12 +11,11 @@ import { removeUnusedBuiltImages } from '../../operations/images/built-images.ts
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
 import { stopReachableCopies } from '../../operations/lifecycle/replaced-copies.ts';
 import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
-import { updateRestoreHolds } from '../../operations/reconcile/current-hold.ts';
+import { bindRestoreHolds, endBoundHold } from '../../operations/reconcile/bound-holds.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
-import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { findFollowUpWork } from './follow-up.ts';
 import { baseDeployOptions, type PlanView } from './plan.ts';
@@ -54,7 +53,7 @@ export async function applyPlan(
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
   if (view.rejection) throw view.rejection;
-  await acceptSnapshot(ctx, view.snapshot);
+  await acceptSnapshot(ctx, view);
   for (const stack of await stopReachableCopies(ctx, options.signal ?? new AbortController().signal))
     note(`stopped ${stack}, which a stack on another node has replaced`);
   // A stack may have been suspended since the plan was shown.
@@ -240,16 +239,17 @@ async function recoverStack(
   }
 }
 
-async function acceptSnapshot(ctx: OperationContext, snapshot: FleetSnapshot): Promise<void> {
+async function acceptSnapshot(ctx: OperationContext, { snapshot, evaluations }: PlanView): Promise<void> {
   await acceptRevision(ctx.deps, snapshot.revision.commit);
-  updateRestoreHolds(ctx.deps, snapshot);
+  bindRestoreHolds(ctx.deps, snapshot);
+  for (const { name, kind } of evaluations) if (kind === 'evaluated') await endBoundHold(ctx, name, snapshot);
 }
 
 /** Accepts a commit that needs no deploy, so that its other settings, such as those for backups, take effect. */
 export async function acceptWithoutDeploy(ctx: OperationContext, view: PlanView): Promise<void> {
   if (view.rejection) throw view.rejection;
   try {
-    await acceptSnapshot(ctx, view.snapshot);
+    await acceptSnapshot(ctx, view);
   } catch (error) {
     // Another process has accepted a newer commit in the meantime.
     if (error instanceof Fault && (error.code === 'PLAN_STALE' || isAncestryFault(error))) return;

@@ -33,7 +33,7 @@ export async function findDeployedRevision(
   if (exact) return exact;
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   for (const revision of revisions.slice(0, MAX_SEARCHED_CHANGES))
-    if ((await findLastChange(ctx.deps, fleet, stack, revision))?.id.startsWith(prefix)) return revision;
+    if ((await findLastChange(ctx, fleet, stack, revision))?.id.startsWith(prefix)) return revision;
   return undefined;
 }
 

@@ -64,6 +64,7 @@ export interface PlanOutline {
   readonly byRequest: readonly string[];
   readonly handovers: readonly HandoverOutline[];
   readonly digest: string;
+  readonly closedWindows?: Readonly<Record<string, string>> | undefined;
   readonly reviews?: readonly NamedReview[] | undefined;
 }
 

@@ -54,6 +54,8 @@ export interface PlanResult {
   readonly pruneDigest: string;
   readonly refused: FaultSummary | null;
   readonly diagnostics: readonly Diagnostic[];
+  /** Says for each stack to deploy or uninstall that its window is closed. Absent if all are open. */
+  readonly closedWindows?: Readonly<Record<string, string>>;
   /** The risks and changed settings of each stack that has any. Absent if there are none. */
   readonly reviews?: Readonly<Record<string, StackReview>>;
 }
@@ -133,6 +135,7 @@ export function toPlanResult(view: PlanView): PlanResult {
     pruneDigest: view.prunePlan.digest,
     refused: view.rejection ? { code: view.rejection.code, message: view.rejection.message } : null,
     diagnostics: view.snapshot.fleet.diagnostics,
+    ...(view.closedWindows && { closedWindows: view.closedWindows }),
     ...(view.reviews?.length
       ? { reviews: Object.fromEntries(view.reviews.map(({ name, ...review }) => [name, review])) }
       : {}),

@@ -4,8 +4,10 @@ import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
 import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findRollbackEnd } from '../../operations/deploy/rollback-end.ts';
 import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
+import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { Resolver } from '../../operations/resolve/resolver.ts';
@@ -70,7 +72,11 @@ async function reviewStack(
           getTreeDir(ctx.deps.settings.stateDir, name),
         )
       : [];
+  const endedHold = await findEndedHold(ctx, name, view.snapshot);
+  const rollbackEnd = isChanged ? await findRollbackEnd(ctx, evaluated) : null;
   const risks = [
+    ...toRisks('hold', endedHold ? [describeHoldEnd(endedHold)] : []),
+    ...toRisks('rollback', rollbackEnd ? [rollbackEnd] : []),
     ...listDataRisks(evaluated.leftBehind ?? []),
     ...toRisks('backup', backupRisks),
     ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : []),

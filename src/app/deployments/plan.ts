@@ -4,6 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import { orderStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { describeClosedWindow } from '../../core/status/deploy-window.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
 import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
@@ -12,12 +13,14 @@ import { previewUninstall } from '../../operations/hooks/load-revision.ts';
 import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
 import { listUnguarded } from '../../operations/lifecycle/prune.ts';
 import { narrowPrunePlan, type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
+import { listRemovalWindows } from '../../operations/lifecycle/removal-windows.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { listDeployWindows } from '../../operations/reconcile/stack-facts.ts';
 import { previewHooksWithStops } from '../../operations/rehearse/preview-stops.ts';
 import type { StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
@@ -60,11 +63,15 @@ export interface PlanView extends SelectedWork {
   readonly handovers: readonly Handover[];
   /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
+  /** Says for each stack to deploy or uninstall that its window is closed. Absent if all are open. */
+  readonly closedWindows?: Readonly<Record<string, string>>;
   /** The stacks with risks or changed settings. Only `addReviews` sets it. */
   readonly reviews?: readonly NamedReview[];
 }
 
 export interface PlanOptions {
+  /** The newest commit, if the caller has fetched it already. */
+  readonly commit?: string;
   /** Also deploys new stacks whose approved restore is pending, and named ones that leave data behind. */
   readonly withoutData?: boolean;
   /** Takes over the named stacks even if they lose settings of their running containers. */
@@ -92,11 +99,12 @@ export async function createPlan(
     followsLocalTags = true,
     node,
     acceptedOnly = false,
+    commit,
   }: PlanOptions = {},
 ): Promise<PlanView> {
   const isSelected = (name: string): boolean => node === undefined || getNodeName(name) === node;
   const headStart = new HeadStart(ctx, (name) => isSelected(name) && (stacks.length === 0 || stacks.includes(name)));
-  const tip = await ctx.deps.source.fetch();
+  const tip = commit ?? (await ctx.deps.source.fetch());
   headStart.startObserving();
   const snapshot = await ctx.reader.read(tip);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
@@ -161,7 +169,24 @@ export async function createPlan(
     byRequest: listRequestStacks(ctx.deps, snapshot.fleet).map(({ stack }) => stack),
     handovers,
     digest,
+    ...(await describeClosedWindows(ctx, snapshot, work, prune ? prunePlan.removable : [])),
   };
+}
+
+async function describeClosedWindows(
+  ctx: OperationContext,
+  { fleet }: FleetSnapshot,
+  work: PlanView['work'],
+  removable: PrunePlan['removable'],
+): Promise<Pick<PlanView, 'closedWindows'>> {
+  const updates = work.filter(({ diff }) => diff.situation !== 'drift');
+  const windows = new Map(updates.map((evaluated) => [evaluated.name, listDeployWindows(ctx.deps, evaluated)]));
+  for (const applied of removable) windows.set(applied.stack, await listRemovalWindows(ctx, fleet, applied));
+  const closed = [...windows].flatMap(([stack, list]) => {
+    const description = describeClosedWindow(list, ctx.deps.clock.nowMs());
+    return description === null ? [] : [[stack, description] as const];
+  });
+  return closed.length > 0 ? { closedWindows: Object.fromEntries(closed) } : {};
 }
 
 function assertNodeKnown(

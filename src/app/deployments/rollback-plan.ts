@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
+import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
@@ -23,6 +24,8 @@ import { completeCommitId } from './commit-ids.ts';
 export interface RollbackInput extends StackInput {
   /** The target commit, which may be abbreviated. By default, the previously deployed revision. */
   readonly to?: string | undefined;
+  /** Makes the rollback last until the stack is resumed, whatever is committed. */
+  readonly hold?: boolean | undefined;
 }
 
 export interface RollbackPlan extends StackInput {
@@ -39,6 +42,10 @@ export interface RollbackPlan extends StackInput {
   readonly hooks: readonly HookPreview[];
   /** The rollback waits until this hold ends. */
   readonly hold: Hold | null;
+  /** Set if the stack's last rollback is held, which makes this one held too. */
+  readonly staysHeld?: true;
+  /** Says that the stack's deploy window is closed. The rollback goes ahead all the same. */
+  readonly closedWindow?: string;
   readonly digest: string;
 }
 
@@ -48,11 +55,11 @@ export interface PreparedRollback {
   readonly newest: FleetSnapshot;
 }
 
-/** Throws if the newest commit is rejected, if there is no target, or if the target cannot be deployed. */
+/** It works from the last fetch. Throws if the newest commit is rejected, if there is no target, or if the target cannot be deployed. */
 export async function prepareRollback(ctx: OperationContext, { stack, to }: RollbackInput): Promise<PreparedRollback> {
-  const { store, source } = ctx.deps;
+  const { store, state, source } = ctx.deps;
   await requireStack(ctx, stack);
-  const newest = await ctx.reader.read(await source.fetch());
+  const newest = await ctx.reader.read((await source.tip()) ?? (await source.fetch()));
   const rejection = await checkRevision(ctx, newest.revision.commit);
   if (rejection) throw rejection;
   const commit = to && (await completeCommitId(ctx, stack, newest.revision.commit, to));
@@ -62,10 +69,15 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
 
   // A force push may have removed the deployed commit.
   const orBare = (id: string, commit: CommitSummary | null) => commit ?? { id, subject: '', author: '', url: null };
-  const describeChange = async (id: string) => orBare(id, await findLastChange(ctx.deps, newest.fleet, stack, id));
+  const describeChange = async (id: string) => orBare(id, await findLastChange(ctx, newest.fleet, stack, id));
   const target = evaluation.snapshot.revision.commit;
   const deployed = [store.attempt(stack)?.revision, isUndeployed ? undefined : store.applied(stack)?.revision];
-  const plan = {
+  const declared = newest.fleet.stacks.get(stack) ?? evaluation.stack;
+  const closedWindow = describeClosedWindow(
+    selectWindows(declared.windows, ctx.deps.settings.windows),
+    ctx.deps.clock.nowMs(),
+  );
+  const plan: RollbackPlan = {
     stack,
     from: await describeChange(deployed.find((commit) => commit && commit !== target) ?? newest.revision.commit),
     to: orBare(target, await summarizeCommit(ctx.deps, target)),
@@ -74,7 +86,9 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
     replacesImages: hasImageUpdates(evaluation.images),
     diff: evaluation.diff,
     hooks,
-    hold: findCurrentHold(ctx.deps, newest.fleet.stacks.get(stack) ?? evaluation.stack),
+    hold: findCurrentHold(ctx.deps, declared),
+    ...(state.stack.rollbacks.get(stack)?.isHeld && { staysHeld: true }),
+    ...(closedWindow && { closedWindow }),
     digest: digestRollback(evaluation, newest),
   };
   return { plan, newest };

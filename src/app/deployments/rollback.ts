@@ -1,15 +1,18 @@
 // Rolls a stack back to an earlier revision.
 
-import type { Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordManualRollback } from '../../operations/deploy/rollback.ts';
-import type { ConfirmedCall, Detailed, StackInput } from '../call.ts';
+import type { Call, ConfirmedCall, Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
 import { createPlan } from './plan.ts';
 import { prepareRollback, type RollbackInput, type RollbackPlan, revalidateRollback } from './rollback-plan.ts';
+
+/** A git server that does not answer must not delay a rollback for long. */
+const FETCH_TIMEOUT_MS = 10_000;
 
 export interface RollbackResult extends StackInput {
   readonly to: string;
@@ -30,17 +33,36 @@ export async function rollBackStack(
   { onPreview, confirm, ...call }: ConfirmedCall<RollbackPlan>,
 ): Promise<Detailed<RollbackResult, LocalRollback | null>> {
   const { stack } = input;
+  const isOnline = await tryFetch(ctx, call);
   const { plan } = await prepareRollback(ctx, input);
   onPreview(plan);
   await confirm();
+  if (isOnline) await tryFetch(ctx, call);
   const { newest } = await revalidateRollback(ctx, input, plan.digest);
-  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id, call.trigger);
+  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id, call.trigger, {
+    hold: input.hold,
+    user: call.user,
+  });
   if (await notifyController(ctx, stack, false, call.trigger))
     return { result: { stack, to, by: 'controller' }, details: null };
-  const view = await createPlan(ctx, [stack], { followsLocalTags: false });
+  const view = await createPlan(ctx, [stack], { followsLocalTags: false, commit: newest.revision.commit });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
   return {
     result: { stack, to, by: 'this process', runs: outcome?.runs ?? [] },
     details: { failures, hold: view.held.get(stack) ?? null },
   };
+}
+
+/** A commit that was pushed and not fetched yet would end the rollback at once. Returns whether the fetch worked. */
+async function tryFetch({ deps: { source } }: OperationContext, { note, stop }: Call): Promise<boolean> {
+  const timeout = AbortSignal.timeout(FETCH_TIMEOUT_MS);
+  try {
+    await source.fetch(AbortSignal.any([stop, timeout]));
+    return true;
+  } catch (error) {
+    if (!(error instanceof Fault) || stop.aborted || (await source.tip()) === null) throw error;
+    const reason = timeout.aborted ? `no answer within ${FETCH_TIMEOUT_MS / 1_000} seconds` : error.message;
+    note(`warning: using the last fetched commit, because git cannot be read: ${reason}`);
+    return false;
+  }
 }

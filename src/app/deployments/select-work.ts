@@ -5,6 +5,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findBlocker } from '../../operations/guards/find-blocker.ts';
+import { findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import {
   findDeployHold,
   findPendingRestoreHold,
@@ -70,9 +71,12 @@ export async function findHolds(
   };
   const held = new Map<string, Hold>();
   for (const evaluation of evaluations) {
+    const ended = evaluation.kind === 'evaluated' ? await findEndedHold(ctx, evaluation.name, snapshot) : null;
+    const unlessEnded = (hold: Hold | null): Hold | null =>
+      ended && hold?.whileDeclared ? findPendingRestoreHold(deps, pending, evaluation.name) : hold;
     const hold =
       evaluation.kind === 'evaluated'
-        ? (findDeployHold(deps, evaluation.stack, pending, restoring) ?? findBlockedWork(evaluation))
+        ? (unlessEnded(findDeployHold(deps, evaluation.stack, pending, restoring)) ?? findBlockedWork(evaluation))
         : (findPendingRestoreHold(deps, pending, evaluation.name) ??
           findDormantHold(deps, snapshot.fleet, evaluation.name));
     if (hold) held.set(evaluation.name, hold);

@@ -25,7 +25,15 @@ type Entries<Value> = readonly { readonly name: string; readonly value: Value }[
 export interface PlanDetailsJson
   extends Pick<
     PlanOutline,
-    'snapshot' | 'unknown' | 'dormant' | 'prunePlan' | 'byRequest' | 'handovers' | 'digest' | 'reviews'
+    | 'snapshot'
+    | 'unknown'
+    | 'dormant'
+    | 'prunePlan'
+    | 'byRequest'
+    | 'handovers'
+    | 'digest'
+    | 'reviews'
+    | 'closedWindows'
   > {
   readonly evaluations: readonly StackOutline<FaultJson>[];
   /** Indexes of `evaluations`. */
@@ -108,6 +116,7 @@ export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): 
     })),
     digest: view.digest,
     reviews: view.reviews,
+    closedWindows: view.closedWindows,
     steps,
     hasWork,
   };

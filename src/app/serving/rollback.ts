@@ -27,7 +27,7 @@ export async function requestRollback(
 ): Promise<RollbackResult> {
   const { stack } = input;
   const { plan, newest } = await revalidateRollback(ctx, await checkInput(ctx, input), digest);
-  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id, trigger);
+  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id, trigger, { hold: input.hold });
   await notifyController(ctx, stack, false, trigger);
   return { stack, to, by: 'controller' };
 }

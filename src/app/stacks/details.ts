@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -16,7 +16,8 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { listRehearsals } from '../../operations/rehearse/stored-results.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { findInInventory } from '../../state/inventory.ts';
-import { listOutermostRuns } from '../../state/live-runs.ts';
+import { findKeptLog, listOutermostRuns } from '../../state/live-runs.ts';
+import { getRequester } from '../../state/records/rollback.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 import {
@@ -44,6 +45,15 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly lastRehearsal?: Rehearsal;
   /** What a failing health check printed when the controller saw the outage begin, redacted. */
   readonly healthCheck?: string;
+  /** Present while the stack is rolled back. A held rollback lasts until the stack is resumed. */
+  readonly rollback?: {
+    readonly to: string;
+    readonly isHeld: boolean;
+    readonly isManual: boolean;
+    readonly requestedBy?: string;
+  };
+  /** The log that explains the present failure or rollback. */
+  readonly keptLog?: KeptLog;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
   readonly swarm?: SwarmStatus;
 }
@@ -100,8 +110,30 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...(healthCheck === undefined ? {} : { healthCheck }),
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
+    ...describeFailure(ctx, summary),
     ...(rehearsed && { lastRehearsal: rehearsed.result }),
     ...live,
+  };
+}
+
+function describeFailure(
+  { deps: { store, state } }: OperationContext,
+  { name, conditions }: StackSummary,
+): Pick<StackStatus, 'rollback' | 'keptLog'> {
+  const record = state.stack.rollbacks.get(name);
+  const rollback = record?.isHeld || conditions.some(({ reason }) => reason === 'RolledBack') ? record : null;
+  const requestedBy = rollback && getRequester(rollback);
+  const keptLog = rollback || store.attempt(name) ? findKeptLog(store, name) : undefined;
+  return {
+    ...(rollback && {
+      rollback: {
+        to: rollback.instead,
+        isHeld: rollback.isHeld === true,
+        isManual: Boolean(requestedBy),
+        ...(requestedBy && { requestedBy }),
+      },
+    }),
+    ...(keptLog && { keptLog }),
   };
 }
 

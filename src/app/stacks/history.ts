@@ -26,7 +26,7 @@ export async function listRuns(ctx: OperationContext, { stack, limit }: HistoryI
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const summaries: RunSummary[] = [];
   for (const run of runs) {
-    const commit = await findLastChange(ctx.deps, fleet, run.stack, run.revision);
+    const commit = await findLastChange(ctx, fleet, run.stack, run.revision);
     summaries.push(commit ? { ...run, commit } : run);
   }
   return summaries;

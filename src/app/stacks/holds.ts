@@ -6,6 +6,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonMove } from '../../operations/guards/quiesce-records.ts';
+import { listOpenPullRequests } from '../../operations/pull-requests/follow.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
@@ -64,6 +65,9 @@ export function liftHolds(
   const rollback = state.stack.rollbacks.get(stack);
   if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
   if (rollback) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed', 'CrashLoop', 'Unhealthy']);
+  // The same version may fail and be rolled back again before the pull request with its cure is merged.
+  const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);
+  if (rollback) state.stack.resumedRollbacks.put(stack, { digest: rollback.digest, pullRequests });
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);
   return lifted;

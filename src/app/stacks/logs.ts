@@ -7,6 +7,7 @@ import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.t
 import { getStackControl } from '../../operations/runtime/stack-control.ts';
 import type { LogLine } from '../../ports/container-engine.ts';
 import { isInInventory } from '../../state/inventory.ts';
+import { findKeptLog } from '../../state/live-runs.ts';
 import type { StackInput, StreamCall } from '../call.ts';
 import { requireStack } from './lookup.ts';
 
@@ -41,6 +42,9 @@ export async function streamLogs(
     if (requiresRedaction) throw new Fault(failure.code, problem, { data: { cure }, cause: failure });
     note(`warning: ${problem}`);
   }
+  const kept = findKeptLog(ctx.deps.store, stack);
+  if (kept && (service ?? kept.service) === kept.service)
+    note(`\`windlass history ${stack}\` shows what ${kept.service} printed when it last failed`);
   const onLine = (container: string, { text, atMs }: LogLine): void =>
     onItem({ container, line: text, atMs: atMs === undefined ? null : Math.floor(atMs) });
   const request = { stack, service, tail, sinceMs, follow, signal: stop, onLine, note };

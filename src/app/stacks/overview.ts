@@ -57,13 +57,13 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   const commit = applied && (await summarizeCommit(deps, applied.revision));
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const stacks = fleet?.stacks;
-  const change = applied && (await findLastChange(deps, fleet, stack, applied.revision));
+  const change = applied && (await findLastChange(ctx, fleet, stack, applied.revision));
   const unready = store.conditions(stack).find(({ type, status }) => type === 'Ready' && status !== 'True');
   // A stack that only fails to run has nothing pending, whatever else has been committed since its deploy.
   const isDeployed = unready?.reason === 'Unhealthy' || unready?.reason === 'CrashLoop';
   const isDeploying = (store.attempt(stack)?.operation ?? 'heal') !== 'heal';
   const newest =
-    unready && (isDeploying || !isDeployed) ? await findLastChange(deps, fleet, stack, unready.revision) : null;
+    unready && (isDeploying || !isDeployed) ? await findLastChange(ctx, fleet, stack, unready.revision) : null;
   const unrestored = findUnrestoredReplicas(ctx);
   const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
   const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });

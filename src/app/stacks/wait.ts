@@ -51,7 +51,7 @@ export async function waitForCondition(
     if (checked === applied.revision) return false;
     checked = applied.revision;
     const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
-    return (await findLastChange(ctx.deps, fleet, stack, applied.revision))?.id.startsWith(revision) ?? false;
+    return (await findLastChange(ctx, fleet, stack, applied.revision))?.id.startsWith(revision) ?? false;
   };
   for (;;) {
     const conditions = withLiveState(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));

@@ -109,10 +109,14 @@ function listUnsupported(config: Controller | null): readonly string[] {
 }
 
 function parseWindow(
-  { allow, duration: length, timezone = 'UTC' }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
+  {
+    duration: length,
+    timezone = 'UTC',
+    ...start
+  }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
   index: number,
 ): DeployWindow {
-  const window = { allow, durationMs: parseOptionalDuration(length) ?? 0, timezone };
+  const window = { ...start, durationMs: parseOptionalDuration(length) ?? 0, timezone };
   const problem = validateWindow(window);
   if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
   return window;

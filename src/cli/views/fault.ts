@@ -1,6 +1,7 @@
 // Formats a fault: its code and message, data fields, last log lines and help.
 import { oneLine } from '../../core/escape-text.ts';
 import type { Fault } from '../../core/fault.ts';
+import type { KeptLog } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 
 /** The width of the label column in an error's detail rows. */
@@ -9,6 +10,11 @@ export const LABEL_WIDTH = 8;
 export const formatHealthCheck = (output: string): readonly string[] => [
   'the health check printed:',
   ...output.split(/\r?\n/).map((line) => `| ${oneLine(line)}`),
+];
+
+export const formatKeptLog = ({ service, lines }: KeptLog): readonly string[] => [
+  `${oneLine(service)} printed before the failure:`,
+  ...lines.map((line) => `| ${oneLine(line)}`),
 ];
 
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {

@@ -8,7 +8,7 @@ import { formatPlanMarkdown, mapTexts, type StackReport } from '../../core/markd
 import { plural } from '../../core/plural.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Io } from '../io.ts';
-import { formatHold, formatRetainedStack } from './plan.ts';
+import { formatClosedWindows, formatHold, formatRetainedStack } from './plan.ts';
 
 const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
   severity: 'error',
@@ -73,6 +73,7 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline):
   if (prunePlan.guard)
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   if (view.dormant?.length) warnings.push(`suspended, and never deployed: ${view.dormant.join(', ')}`);
+  warnings.push(...formatClosedWindows(view));
   const inSync = listActiveStacks(view).length - stacks.length;
   const report = {
     stacks: [...stacks, ...reportRemovals(view)].map((stack) => ({

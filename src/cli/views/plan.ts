@@ -106,10 +106,16 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     );
   for (const [reason, names] of Map.groupBy(view.dormant ?? [], (name) => view.held.get(name)?.reason ?? ''))
     lines.push(`suspended: ${oneLine(reason)}; not deployed: ${formatNameList(names)}`);
+  lines.push(...formatClosedWindows(view).map((line) => io.paint('yellow', line)));
   if (inSync > 0) lines.push(`${inSync} in sync`);
   lines.push(formatSummary(view));
   return lines.join('\n');
 }
+
+export const formatClosedWindows = ({ closedWindows = {} }: PlanOutline): string[] =>
+  [...Map.groupBy(Object.keys(closedWindows).sort(), (stack) => closedWindows[stack])].map(
+    ([closed, stacks]) => `${stacks.join(', ')}: ${closed}; the controller waits, but \`windlass apply\` goes ahead`,
+  );
 
 function formatRisks(io: Painter, { reviews = [] }: PlanOutline): string[] {
   const lines = sortRisks(reviews).map(

@@ -10,7 +10,7 @@ import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
-import { formatHealthCheck } from './fault.ts';
+import { formatHealthCheck, formatKeptLog } from './fault.ts';
 import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
 
@@ -139,6 +139,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
     ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
+    ...(status.keptLog ? ['', ...formatKeptLog(status.keptLog)] : []),
     ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),
   ].join('\n');
 }

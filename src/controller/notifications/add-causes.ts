@@ -10,17 +10,17 @@ import { findLastChange, formatImageChanges, listImageChanges } from '../../oper
 import { listOutermostRuns } from '../../state/live-runs.ts';
 import type { ControllerScope } from '../scope.ts';
 
-const COMMIT_TIMEOUT_MS = 2_000;
+const COMMIT_TIMEOUT_MS = 5_000;
 
 /** A commit that cannot be read in time is left out. */
 export async function addCauses<T extends { readonly draft: Draft }>(
-  { deps, revision: active }: ControllerScope,
+  { deps, ctx, revision: active }: ControllerScope,
   items: readonly T[],
 ): Promise<readonly T[]> {
   const commits = new Map<Draft, CommitSummary | null>();
   const read = async (draft: Draft): Promise<void> => {
     const { stack = '', revision = '' } = draft;
-    commits.set(draft, await findLastChange(deps, active.snapshot?.fleet, stack, revision));
+    commits.set(draft, await findLastChange(ctx, active.snapshot?.fleet, stack, revision));
   };
   const drafts = items.map(({ draft }) => draft).filter(({ revision }) => revision !== undefined);
   if (drafts.length > 0) await waitAtMost(deps.clock, COMMIT_TIMEOUT_MS, Promise.allSettled(drafts.map(read)));

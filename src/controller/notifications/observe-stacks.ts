@@ -19,6 +19,8 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
+const MAX_SEARCHED_EVENTS = 20;
+
 export function observeStacks({ scope, problems, findings }: Observation): void {
   const { deps } = scope;
   const records = deps.state.stack.health.entries();
@@ -32,6 +34,11 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
       health,
       nowMs,
       readActivity: () => readActivity(deps, stack, conditions),
+      readRollbackRequest: () => deps.state.stack.rollbacks.get(stack)?.request?.atMs,
+      readRollbackEnd: (sinceMs) =>
+        deps.store
+          .events({ stack, limit: MAX_SEARCHED_EVENTS })
+          .findLast(({ reason, atMs }) => reason === 'RollbackEnded' && atMs >= sinceMs)?.message,
     };
     for (const [kind, find] of [
       ['stack', findStackFinding],
@@ -102,6 +109,13 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
       const summary = reason === 'Deployed' ? 'deployed' : 'removed';
       notices.push({ content: { ...describe(summary), level: 'info', topic: 'deploy' }, coveredBy: keys });
     }
+    if (reason === 'RollbackEnded')
+      notices.push({
+        content: { ...describe('rollback ended'), level: 'info', topic: 'deploy' },
+        coveredBy: [keys[0]],
+      });
+    if (reason === 'HoldEnded')
+      notices.push({ content: { ...describe('hold ended'), level: 'warning', topic: 'deploy' }, coveredBy: [] });
     if (reason === 'RetentionTightened')
       notices.push({
         content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },

@@ -22,6 +22,7 @@ const HEADINGS = {
   removed: 'removed from git',
   invalid: 'invalid',
   blocked: 'cannot be deployed',
+  'needs-resume': 'brings back what was rolled back',
   'not-previewed': 'not previewed',
 };
 
@@ -120,15 +121,18 @@ export const mapTexts = <Report>(report: Report, map: (text: string) => string):
     typeof value === 'string' && !ENUM_FIELDS.includes(key) ? map(value) : value,
   );
 
+const FAILING_OUTCOMES: readonly StackReport['outcome'][] = ['invalid', 'blocked', 'needs-resume'];
+
 export const hasPlanErrors = ({ stacks, diagnostics }: PlanReport): boolean =>
   diagnostics.some(({ severity }) => severity === 'error') ||
-  stacks.some(({ outcome }) => outcome === 'invalid' || outcome === 'blocked');
+  stacks.some(({ outcome }) => FAILING_OUTCOMES.includes(outcome));
 
 /** One plain line without untrusted text, such as `1 stack invalid, 2 stacks to change`. */
 export function summarizePlan({ stacks, diagnostics }: PlanReport): string {
   const labels: Record<StackReport['outcome'], string> = {
     invalid: 'invalid',
     blocked: 'blocked',
+    'needs-resume': 'would undo a rollback',
     'not-previewed': 'not previewed',
     changed: 'to change',
     removed: 'removed from git',
@@ -146,7 +150,7 @@ export function summarizePlan({ stacks, diagnostics }: PlanReport): string {
 
 export function formatPlanMarkdown(report: PlanReport): string {
   // Problems come first, so that a size limit does not cut them off.
-  const rank = ({ outcome }: StackReport): number => (outcome === 'invalid' || outcome === 'blocked' ? 0 : 1);
+  const rank = ({ outcome }: StackReport): number => (FAILING_OUTCOMES.includes(outcome) ? 0 : 1);
   return joinBlocks([
     `### Plan: ${summarizePlan(report)}`,
     formatDiagnosticsMarkdown(report.diagnostics),

@@ -6,7 +6,7 @@ import { hasLoopedRecently } from '../status/crashes.ts';
 import { type HealthRecord, OUTAGE_DELAY_MS } from '../status/judge-health.ts';
 import { REJECTION_REASONS } from '../status/rejection.ts';
 import { isFailure } from '../status/status-events.ts';
-import { clear, type Finding, failing, type Problem } from './problem.ts';
+import { clear, type Failing, type Finding, failing, type Problem } from './problem.ts';
 
 const DRIFT_DELAY_MS = 30_000;
 /** How long a failure waits for its rollback, so that one message reports both. */
@@ -27,6 +27,10 @@ export interface StackFacts {
   readonly nowMs: number;
   /** What Windlass last tried to do: nothing, repair the deployed revision, deploy another, or roll back. */
   readonly readActivity: () => Activity;
+  /** Returns when someone asked for the present rollback, or undefined if it was automatic. */
+  readonly readRollbackRequest: () => number | undefined;
+  /** Returns what has ended a rollback since that time, if anything has. */
+  readonly readRollbackEnd: (sinceMs: number) => string | undefined;
 }
 
 export interface Activity {
@@ -47,14 +51,26 @@ export const describeStack = (stack: string, summary: string, revision = '') => 
 
 /** The problem of a change that does not get through. The services that it breaks are a part of it. */
 export function findStackFinding(
-  { stack, conditions, health, readActivity }: StackFacts,
+  { stack, conditions, health, readActivity, readRollbackRequest, readRollbackEnd }: StackFacts,
   open: Problem | undefined,
 ): Finding | null {
   const ready = findCondition(conditions, 'Ready');
-  if (ready?.status === 'True' && open)
-    return awaitsProof(open, health) ? null : describeRecovery(stack, 'recovered', ready, open, EVENT_DELAY_MS);
+  if (ready?.status === 'True' && open) {
+    if (awaitsProof(open, health)) return null;
+    const end = readRollbackEnd(open.sinceMs);
+    const message = end ?? ready.message;
+    return describeRecovery(stack, end ? 'rollback ended' : 'recovered', { ...ready, message }, open, EVENT_DELAY_MS);
+  }
   if (!ready || !isFailure(ready) || SHARED_REASONS.includes(ready.reason)) return null;
-  if (ready.reason === 'RolledBack') return describeFailure(stack, 'rolled back', ready);
+  if (ready.reason === 'RolledBack') {
+    const finding = describeFailure(stack, 'rolled back', ready);
+    const requestedAtMs = readRollbackRequest();
+    // As a stage, it also reaches those who know of the failed deploy.
+    if (requestedAtMs !== undefined)
+      return { ...finding, content: { ...finding.content, level: 'warning' }, stage: `rollback ${requestedAtMs}` };
+    // After a resume, Ready keeps the reason until the deploy has ended.
+    return open?.stages && readActivity().kind !== 'rollback' ? null : finding;
+  }
   if (INVALID_REASONS.includes(ready.reason)) return describeFailure(stack, 'invalid configuration', ready);
   const { kind, isRunning } = readActivity();
   if (kind === 'repair' || ((kind === 'idle' || isRunning) && HEALTH_REASONS.includes(ready.reason))) return null;
@@ -98,7 +114,7 @@ const describeFailure = (
   summary: string,
   { reason, message, revision }: Condition,
   delayMs = 0,
-): Finding =>
+): Failing =>
   failing({ ...describeStack(stack, summary, revision), level: 'error', topic: 'deploy', reason, message }, delayMs);
 
 const describeRecovery = (

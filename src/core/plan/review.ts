@@ -3,6 +3,8 @@ import type { FieldChange } from '../diff/change.ts';
 
 export const RISK_LABELS = {
   data: 'data left behind',
+  hold: 'ends a hold',
+  rollback: 'ends a rollback',
   backup: 'less backup coverage',
   access: 'new access to the host',
 } as const;

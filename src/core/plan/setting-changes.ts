@@ -28,7 +28,8 @@ function readSettings(stack: LoadedStack): object {
     databases: stack.databases,
     submodules: Object.fromEntries(Object.entries(stack.submodules ?? {}).map(([path, id]) => [path, id.slice(0, 12)])),
     windows: stack.windows.map(
-      ({ allow, durationMs, timezone }) => `${allow} for ${formatDuration(durationMs)} (${timezone})`,
+      ({ allow, deny, durationMs, timezone }) =>
+        `${allow ?? `deny ${deny}`} for ${formatDuration(durationMs)} (${timezone})`,
     ),
     suspend: suspend && { reason: suspend.reason, until: suspend.untilMs ? new Date(suspend.untilMs).toJSON() : null },
     imageUpdates: { schedule: stack.imageSchedule },

@@ -10,7 +10,7 @@ import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
 import { checkFleetNodes } from './load/node-selection.ts';
-import { checkImageSchedule, checkTimezone } from './load/settings.ts';
+import { checkImageSchedule, checkWindows, resolveWindows } from './load/settings.ts';
 import { dropIncludedProjects, reportDeclaredLeftOut, reportUndiscoveredProjects } from './load/skipped.ts';
 import { StackReferences } from './load/stack-references.ts';
 import { claimDeployedStacks } from './load/uncertain-nodes.ts';
@@ -41,10 +41,12 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
   ctx.trimCache();
 
   const rootStack = declarations.find(({ folder }) => folder === '')?.name;
+  const freezes = resolveWindows({ windows: [] }, ctx.fleet?.value ?? null);
   return {
     ...assembleFleet(ctx, [...candidates, ...hidden]),
     ...(copies.size > 0 ? { copies } : {}),
     ...(rootStack ? { rootStack } : {}),
+    ...(freezes.length > 0 ? { freezes } : {}),
     changedNameRecords,
   };
 }
@@ -58,6 +60,7 @@ function* readFleetDocument(ctx: LoadContext): Reading<void> {
   const imageSchedule = fleet.value?.defaults?.imageUpdates?.schedule;
   if (imageSchedule)
     ctx.diagnostics.push(...checkImageSchedule(imageSchedule, fleet.place(['defaults', 'imageUpdates', 'schedule'])));
-  for (const [index, { timezone }] of (fleet.value?.defaults?.windows ?? []).entries())
-    ctx.diagnostics.push(...checkTimezone(timezone, fleet.place(['defaults', 'windows', index, 'timezone'])));
+  ctx.diagnostics.push(
+    ...checkWindows(fleet.value?.defaults?.windows, (path) => fleet.place(['defaults', 'windows', ...path])),
+  );
 }

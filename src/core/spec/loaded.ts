@@ -1,6 +1,7 @@
 // The loader's input and output: the validated, unrendered stacks of a commit, with diagnostics for the invalid ones.
 
 import type { Listing, TreeEntry } from '../state/listing.ts';
+import type { DeployWindow } from '../status/deploy-window.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { BackupConfig } from './kinds/backup.ts';
 import type { Job } from './kinds/job.ts';
@@ -125,8 +126,8 @@ export interface LoadedStack {
   readonly onlyNotifiesOfImages?: true;
   /** If null, the controller's timeout applies. */
   readonly timeoutMs: number | null;
-  /** If empty, the controller's deploy windows apply. */
-  readonly windows: readonly { readonly allow: string; readonly durationMs: number; readonly timezone: string }[];
+  /** The windows of the stack and the fleet. `selectWindows` adds the controller's. */
+  readonly windows: readonly DeployWindow[];
   /** The validated actions by phase: first the app's, then the stack's. */
   readonly hooks: Readonly<Record<string, readonly unknown[]>>;
   /** The validated jobs that hooks can run, by name. */
@@ -154,6 +155,8 @@ export interface LoadedFleet {
   readonly awaitingNode?: ReadonlyMap<string, LoadedStack>;
   /** The reason of each stack, broken or not, that git suspends without an end. */
   readonly suspensions?: ReadonlyMap<string, string>;
+  /** The `deny` windows of fleet.yaml, which also cover the stacks that it no longer declares. */
+  readonly freezes?: readonly DeployWindow[];
   /** The stack of the project in the repository's root folder, which `root` also addresses. */
   readonly rootStack?: string;
   /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */

@@ -117,7 +117,7 @@ export interface Hold {
   readonly untilMs: number;
   /** The service that the hold is limited to. Empty for the whole stack. */
   readonly service: string;
-  /** A source digest. The hold ends automatically when the stack's source digest differs from it. */
+  /** The stack's source digest when the hold began. The hold ends when a commit changes that version of the stack. */
   readonly whileDeclared?: string;
   /**
    * Why an operation on data set the hold:

@@ -28,6 +28,7 @@ export type EventReason =
   | 'FilesAhead'
   | 'ForgeFailed'
   | 'ForgeRecovered'
+  | 'HoldEnded'
   | 'HookIncomplete'
   | 'HookResumed'
   | 'HooksLost'
@@ -45,6 +46,7 @@ export type EventReason =
   | 'ReplicationFailed'
   | 'Request'
   | 'Restored'
+  | 'RollbackEnded'
   | 'Upgraded'
   | 'Resumed'
   | 'RetiredMarkFailed'
@@ -82,6 +84,12 @@ export interface StackEvent {
   readonly revision: string;
 }
 
+/** The redacted end of a failed container's log. It may quote data, so it is shown only where logs are. */
+export interface KeptLog {
+  readonly service: string;
+  readonly lines: readonly string[];
+}
+
 /** One run of an operation, as `windlass history` shows it. */
 export interface RunRecord {
   readonly id: string;
@@ -100,6 +108,8 @@ export interface RunRecord {
   readonly healthCheck?: string;
   /** The last lines of the database tool that made the run fail, redacted. They may quote data, so they are never published. */
   readonly output?: readonly string[];
+  /** The log of the service that made the run fail, or of the failing one that a rollback replaced. */
+  readonly log?: KeptLog;
   /** The result of a run whose operation is `rehearsal`. Only such a run can be `inconclusive`. */
   readonly rehearsal?: Rehearsal;
   /** Set if `stack` is the temporary copy of a drill or rehearsal. The history of the fleet omits such a run. */

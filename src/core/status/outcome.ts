@@ -26,7 +26,7 @@ export type Outcome =
   /** A running backup has stopped or paused services. */
   | { readonly kind: 'backing-up' }
   | ({ readonly kind: 'waiting' } & UnreadyDependency)
-  | { readonly kind: 'outside-window'; readonly nextOpenMs: number }
+  | { readonly kind: 'outside-window'; readonly nextOpenMs: number; readonly isLowerBound?: true }
   | { readonly kind: 'prune-guarded'; readonly message: string }
   | { readonly kind: 'superseded' }
   | HoldOutcome<'suspended'>
@@ -87,6 +87,7 @@ export interface StatusInput {
   readonly appliedRevision: string;
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
+  readonly isManualRollback?: boolean | undefined;
   /** Describes the data that a service lacks although no commit asked for that. */
   readonly lostData?: string | null;
   readonly verified: RevisionVerification;

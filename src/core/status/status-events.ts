@@ -65,8 +65,9 @@ export function selectStatusEvent(facts: StatusFacts, conditions: readonly Condi
 function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Condition): StatusEvent | null {
   const { outcome, ready: before, isFailing } = facts;
   if (isFailure(current)) {
+    const isRequested = facts.isManualRollback && current.reason === 'RolledBack';
     const event = {
-      level: stalled.status === 'True' ? 'error' : 'warning',
+      level: stalled.status === 'True' && !isRequested ? 'error' : 'warning',
       reason: current.reason,
       message: current.message,
     } as const;

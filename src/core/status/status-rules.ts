@@ -113,10 +113,14 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['outside-window'], {
     description: 'a change waits until its window opens',
     when: ({ nextOpenMs }) => nextOpenMs > 0,
-    result: ({ nextOpenMs }, { nowMs }) =>
-      wait('OutsideWindow', `waiting for the deploy window that opens at ${new Date(nextOpenMs).toISOString()}`, {
-        afterMs: Math.max(0, nextOpenMs - nowMs),
-      }),
+    result: ({ nextOpenMs, isLowerBound }, { nowMs }) =>
+      wait(
+        'OutsideWindow',
+        `waiting for the deploy window that opens at ${new Date(nextOpenMs).toISOString()}${isLowerBound ? ' or later' : ''}`,
+        {
+          afterMs: Math.max(0, nextOpenMs - nowMs),
+        },
+      ),
   }),
   ruleFor(['outside-window'], {
     description: 'a change whose window never opens waits for a new revision',

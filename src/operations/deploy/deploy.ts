@@ -14,7 +14,8 @@ import {
   listStoppedServices,
 } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import type { KeptLog, RunRecord } from '../../core/status/event.ts';
+import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
@@ -38,6 +39,7 @@ import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { planDeploy } from './deploy-plan.ts';
 import type { DeployRun } from './deploy-run.ts';
+import { getFaultLog, readFailureLog, readProblemLog, withLog } from './failure-log.ts';
 import { revertProjectFiles } from './revert-files.ts';
 import { DeployScheduler } from './scheduler.ts';
 import { buildAppliedRecord } from './steps/record.ts';
@@ -103,6 +105,11 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { store, clock } = deps;
   // A failure quotes the log of a container, which may still have an earlier value.
   if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(deps, name);
+  // A release that crashed after its deploy, or whose deploy was cut short, has no failed run that holds its log.
+  const replacedLogs = new Map<string, KeptLog | null>();
+  for (const evaluated of options.dryRun ? [] : stacks)
+    if (determineDeployOperation(evaluated, evaluated.attempt) === 'rollback' && !evaluated.attempt?.lastFault)
+      replacedLogs.set(evaluated.name, await readProblemLog(ctx, evaluated));
   const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();
@@ -172,6 +179,8 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
       const { healthCheck, output } = fault.data;
       if (Array.isArray(output) && output.length > 0) runs.get(stack)?.update({ output: output.map(deps.redact) });
       if (typeof healthCheck === 'string') runs.get(stack)?.update({ healthCheck });
+      const log = getFaultLog(fault);
+      if (log) runs.get(stack)?.update({ log });
       const attempt = store.attempt(stack);
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.
@@ -196,7 +205,11 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         record: (entry) => {
           // Store the attempt and the run before the stack's first step changes anything.
           const evaluated = run.stacks.get(entry.target);
-          if (evaluated && !runs.has(entry.target)) runs.set(entry.target, recordStart(run, evaluated, options));
+          if (evaluated && !runs.has(entry.target)) {
+            runs.set(entry.target, recordStart(run, evaluated, options));
+            const log = replacedLogs.get(entry.target);
+            if (log) runs.get(entry.target)?.keepLog(log);
+          }
           store.journal({
             run: id,
             phase: entry.phase,
@@ -214,6 +227,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     wasCancelled = error instanceof CancelledError && !options.dryRun;
     if (error instanceof DeclinedError || (failures.size === 0 && !wasCancelled)) throw error;
   } finally {
+    for (const [stack, fault] of failures) failures.set(stack, await keepFailureLog(run, runs.get(stack), fault));
     // A restore uses other folders and does its own rollback.
     const keepsFiles = options.dryRun || options.operation === 'restore';
     if (!keepsFiles) for (const [stack, fault] of failures) await returnToOldVersion(run, stack, fault);
@@ -228,6 +242,22 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     notStarted: notBegun,
     removed,
   };
+}
+
+/** Adds the log to a failure that came without one, such as an error of Compose or a timeout. It never throws. */
+async function keepFailureLog(run: DeployRun, recorder: RunRecorder | undefined, fault: Fault): Promise<Fault> {
+  const evaluated = recorder && run.stacks.get(recorder.record.stack);
+  if (!evaluated || getFaultLog(fault) || fault.code === 'CANCELLED' || isOutageCode(fault.code)) return fault;
+  try {
+    const log = run.deps.store.attempt(evaluated.name)?.touched ? await readFailureLog(run.ctx, evaluated) : null;
+    // The service that the error names may have printed nothing, and another one's log would mislead.
+    if (!log || (fault.data['service'] ?? log.service) !== log.service) return fault;
+    recorder.keepLog(log);
+    return withLog(fault, log);
+  } catch {
+    // A full disk must not hide the deploy's own error.
+    return fault;
+  }
 }
 
 /** Gives the old version its files back, and then starts what was stopped for the update. It never throws. */

@@ -2,8 +2,9 @@
 // changes.
 
 import { Fault } from '../../core/fault.ts';
+import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
-import type { Applied } from '../../core/state/applied.ts';
+import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -13,28 +14,35 @@ import { selectActiveHold } from '../guards/active-holds.ts';
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
-import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
-/** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
+/** Whether the deploy failed before its first hook and its first change to a container, as with a pull or a build. */
+const hasChangedNothing = (attempt: Attempt | null, { code }: Fault): boolean =>
+  !attempt?.touched && listOwedPhases(attempt).length === 0 && code !== 'HOOK_FAILED';
+
+/** Returns false if there is nothing to undo or no revision to return to, or if an outage caused the failure. */
 export async function recordAutomaticRollback(
   ctx: OperationContext,
   evaluated: EvaluatedStack,
   fault: Fault,
 ): Promise<boolean> {
-  const { state, redact } = ctx.deps;
+  const { store, state, redact } = ctx.deps;
   const { applied, images } = evaluated;
-  if (isOutageCode(fault.code) || !applied) return false;
+  if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault)) return false;
   const isImageOnly = applied.desired.digest === evaluated.resolved.desired.digest;
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
+  const existing = state.stack.rollbacks.get(evaluated.name);
+  // The operator has asked for this rollback while the deploy was failing.
+  if (existing?.isHeld && !evaluated.rolledBackFrom) return true;
+  const { service } = fault.data;
   // An image update of a revision that already replaces a rejected one must not bring the rejected one back.
-  const earlier = isImageOnly && evaluated.rolledBackFrom ? state.stack.rollbacks.get(evaluated.name) : null;
+  const earlier = isImageOnly && evaluated.rolledBackFrom ? existing : null;
   state.stack.rollbacks.put(evaluated.name, {
     ...(earlier ?? {
       digest: evaluated.resolved.desired.digest,
@@ -42,6 +50,8 @@ export async function recordAutomaticRollback(
       revision: evaluated.snapshot.revision.commit,
       instead: applied.revision,
       reason: redact(fault.message),
+      cause: { ...(typeof service === 'string' && { service }), ...(fault.code === 'HOOK_FAILED' && { isHook: true }) },
+      ...(existing?.isHeld && { isHeld: true }),
       ...(isImageOnly ? { isImageOnly } : {}),
     }),
     ...(evaluated.attempt ? { images: readAppliedImages(applied, evaluated.index) } : {}),
@@ -113,18 +123,8 @@ export function finishImageRollback(state: State, stack: string): void {
   const record = state.stack.rollbacks.get(stack);
   if (!record) return;
   const { images: _deployed, ...rest } = record;
-  if (record.isImageOnly) state.stack.rollbacks.delete(stack);
+  if (record.isImageOnly && !record.isHeld) state.stack.rollbacks.delete(stack);
   else state.stack.rollbacks.put(stack, rest);
-}
-
-/**
- * Call this when a new version from git is deployed. If git later returned to the rejected one, the record would take
- * the stack back past this version.
- */
-export function deleteOutdatedRollback(state: State, evaluated: EvaluatedStack): void {
-  const record = state.stack.rollbacks.get(evaluated.name);
-  if (record && !evaluated.rolledBackFrom && !isRejectedBy(record, evaluated))
-    state.stack.rollbacks.delete(evaluated.name);
 }
 
 async function hasUndeployedChange(
@@ -166,8 +166,8 @@ export async function assertAcceptedTarget(
 }
 
 /**
- * Rejects the current desired state until it changes, and pins the stack to `to` or to the default target. Throws
- * NOT_FOUND if there is no revision to roll back to.
+ * Rejects the current desired state until it changes, or with `hold` every state until the stack is resumed. Pins the
+ * stack to `to` or to the default target. Throws NOT_FOUND if there is no revision to roll back to.
  */
 export async function recordManualRollback(
   ctx: OperationContext,
@@ -175,6 +175,7 @@ export async function recordManualRollback(
   snapshot: FleetSnapshot,
   to: string | undefined,
   trigger?: string,
+  options: { readonly hold?: boolean | undefined; readonly user?: string | undefined } = {},
 ): Promise<{ readonly from: string; readonly to: string }> {
   const { state, source } = ctx.deps;
   const spec = snapshot.fleet.stacks.get(stack);
@@ -195,6 +196,8 @@ export async function recordManualRollback(
     return target?.reference === reference && target.build === build && target.id !== id;
   });
   const hold = selectActiveHold(spec, ctx.deps.store.holds(stack), ctx.deps.clock.nowMs());
+  const { user } = options;
+  state.stack.resumedRollbacks.delete(stack);
   state.stack.rollbacks.put(stack, {
     digest: desired.digest,
     hooks: digestDeployHooks({ stack: spec, snapshot, resolved }),
@@ -202,7 +205,8 @@ export async function recordManualRollback(
     instead: commit,
     reason: 'manual rollback',
     ...(hold ? { heldSinceMs: hold.sinceMs } : {}),
-    ...(trigger ? { request: { trigger, atMs: ctx.deps.clock.nowMs() } } : {}),
+    ...(trigger ? { request: { trigger, atMs: ctx.deps.clock.nowMs(), ...(user && { user }) } } : {}),
+    ...((options.hold || state.stack.rollbacks.get(stack)?.isHeld) && { isHeld: true }),
     ...(earlier ? { images: earlier.images } : {}),
     ...(earlier?.digest === desired.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });
@@ -211,7 +215,7 @@ export async function recordManualRollback(
     stack,
     level: 'warning',
     reason: 'RolledBack',
-    message: `manually rolled back to ${commit.slice(0, 7)}`,
+    message: `manually rolled back to ${commit.slice(0, 7)}${trigger ? ` by ${user ?? trigger}` : ''}`,
     revision: snapshot.revision.commit,
   });
   return { from: snapshot.revision.commit, to: commit };

@@ -7,17 +7,12 @@ export const isUnexpired = ({ untilMs }: Pick<Hold, 'untilMs'>, nowMs: number): 
   untilMs === 0 || untilMs > nowMs;
 
 /** Lists the holds that cover the whole stack and are still in effect. */
-export const listActiveHolds = (stack: LoadedStack, holds: readonly Hold[], nowMs: number): readonly Hold[] =>
-  holds.filter(
-    (hold) =>
-      hold.service === '' &&
-      isUnexpired(hold, nowMs) &&
-      (hold.whileDeclared === undefined || hold.whileDeclared === stack.sourceDigest),
-  );
+export const listActiveHolds = (holds: readonly Hold[], nowMs: number): readonly Hold[] =>
+  holds.filter((hold) => hold.service === '' && isUnexpired(hold, nowMs));
 
 /** Returns the stored or declared hold with the highest precedence: suspended, then stopped, then held. */
 export function selectActiveHold(stack: LoadedStack, holds: readonly Hold[], nowMs: number): Hold | null {
-  const active = listActiveHolds(stack, holds, nowMs);
+  const active = listActiveHolds(holds, nowMs);
   const byKind = (kind: Hold['kind']) => active.find((hold) => hold.kind === kind);
   const suspended = byKind('suspended');
   if (suspended) return suspended;

@@ -1,5 +1,5 @@
 // Writes the history record of one run, from its start to its result.
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export type RunStart = Pick<RunRecord, 'operation' | 'trigger' | 'revision' | 'digest'> &
@@ -45,7 +45,7 @@ export class RunRecorder {
 
   /** The change is stored with the next hook or with the result. */
   update(
-    change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'output' | 'rehearsal'>>,
+    change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'output' | 'log' | 'rehearsal'>>,
   ): void {
     this.#record = { ...this.record, ...change };
   }
@@ -54,6 +54,12 @@ export class RunRecorder {
     this.update({ hooks: [...(this.record.hooks ?? []), hook] });
     this.#deps.store.putRun(this.record);
   };
+
+  /** It is stored at once, also for a run that has ended, because the container is about to be removed. */
+  keepLog(log: KeptLog): void {
+    this.#record = { ...this.record, log };
+    this.#deps.store.putRun(this.#record);
+  }
 
   /** If the result cannot be stored, this throws, and the next holder of the lease in this process stores it. */
   finish(outcome: RunRecord['outcome'], message = ''): RunRecord {

@@ -12,6 +12,8 @@ import { digestParts } from '../../core/render/content-digests.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { type StackVersion, toStackVersion } from '../../core/state/stack-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const digests = new WeakMap<LoadedStack, string>();
@@ -35,7 +37,14 @@ export function computeHooksDigest(stack: LoadedStack): string {
 /** Changes with any commit that may fix the stack. `sourceDigest` alone misses the hooks of an app's instance. */
 export const digestDeclaration = (stack: LoadedStack): string => `${stack.sourceDigest}/${computeHooksDigest(stack)}`;
 
-type Subject = Pick<EvaluatedStack, 'stack' | 'snapshot' | 'resolved'>;
+interface Subject extends Pick<EvaluatedStack, 'stack' | 'snapshot' | 'resolved'> {
+  /** The digests of the services that only jobs run. For one that is missing, all of the stack's files count. */
+  readonly jobServices?: ReadonlyMap<string, string>;
+}
+
+const DEPLOY_PHASES = (['install', 'update', 'scale', 'rollback'] as const)
+  .map(listOwnPhases)
+  .flatMap(({ before, after }) => [...before, ...after]);
 
 /** Hashes a phase's actions, and those inputs of its jobs that the desired state does not cover. */
 export function digestPhase(subject: Subject, phase: HookPhase): string {
@@ -47,21 +56,35 @@ export function digestPhase(subject: Subject, phase: HookPhase): string {
 }
 
 /** Hashes all phases that a deploy may run. */
-export function digestDeployHooks(subject: Subject): string {
-  const phases = (['install', 'update', 'scale', 'rollback'] as const).map(listOwnPhases);
-  return digestParts(
-    ...phases.flatMap(({ before, after }) => [...before, ...after]).map((phase) => digestPhase(subject, phase)),
-  );
+export const digestDeployHooks = (subject: Subject): string =>
+  digestParts(...DEPLOY_PHASES.map((phase) => digestPhase(subject, phase)));
+
+/** `resolveJob` resolves the stack with the profiles of a service that only a job runs. */
+export async function computeStackVersion(
+  subject: Subject,
+  resolveJob: (service: string) => Promise<{ readonly desired: Desired }>,
+): Promise<StackVersion> {
+  const { stack, snapshot, resolved } = subject;
+  const actions = DEPLOY_PHASES.flatMap((phase) => renderHooks(stack, snapshot.fleet.stacks, phase).actions);
+  const jobServices = new Map<string, string>();
+  for (const action of flattenActions(actions)) {
+    const service = action.kind === 'job' && action.job.context === 'container' ? action.job.service : null;
+    if (service === null || jobServices.has(service)) continue;
+    if (resolved.desired.services.some(({ name }) => name === service)) continue;
+    jobServices.set(service, toStackVersion((await resolveJob(service)).desired, '').services.get(service) ?? '');
+  }
+  return toStackVersion(resolved.desired, digestDeployHooks({ ...subject, jobServices }));
 }
 
 const LINK_MODE = '120000';
 
 /** Where it would take Compose or a link's target to tell which files a job reads, all of the stack's files count. */
-function listJobInputs({ stack, resolved }: Subject, job: ContainerJob): readonly string[] {
+function listJobInputs({ stack, resolved, jobServices }: Subject, job: ContainerJob): readonly string[] {
   const { layout, files, sourceDigest } = stack;
-  if (job.service !== null && !resolved.desired.services.some(({ name }) => name === job.service))
+  const service = jobServices?.get(job.service ?? '');
+  if (!service && job.service !== null && !resolved.desired.services.some(({ name }) => name === job.service))
     return [sourceDigest];
-  return (job.volumes ?? []).flatMap((text) => {
+  const mounts = (job.volumes ?? []).flatMap((text) => {
     const mount = parseJobMount(text);
     if (mount?.kind !== 'bind' || !mount.source.startsWith('.')) return [];
     if (layout.kind === 'app') return [sourceDigest];
@@ -70,4 +93,5 @@ function listJobInputs({ stack, resolved }: Subject, job: ContainerJob): readonl
     if (mounted.some(({ mode }) => mode === LINK_MODE)) return [sourceDigest];
     return mounted.map(({ path, mode, oid }) => `${path} ${mode} ${oid}`);
   });
+  return service ? [service, ...mounts] : mounts;
 }

@@ -1,20 +1,22 @@
 // Finds out what became of each stack that a merged pull request changed.
 
-import {
-  filterAffected,
-  identifyDeclaration,
-  isDeclared,
-  listChangedStacks,
-} from '../../core/preview/changed-stacks.ts';
+import { listSettingChanges } from '../../core/plan/setting-changes.ts';
+import { filterAffected, isDeclared, listDeclared } from '../../core/preview/changed-stacks.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
+import type { RunRecord } from '../../core/status/event.ts';
 import { listInventory } from '../../state/inventory.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
+import { digestInputs } from '../reconcile/stack-versions.ts';
 import { listRehearsals } from '../rehearse/stored-results.ts';
-import { FleetReader } from '../source/fleet-reader.ts';
 
 const MAX_RUNS = 100;
+const MAX_SEARCHED_COMMITS = 100;
+/** Each costs two calls of Compose. The stacks beyond it count as changed. */
+const MAX_COMPARED_STACKS = 100;
+/** These settings can let a change through that has been waiting. */
+const GATE_SETTING = /^(?:suspend|adopt|onDataLeft|safeUpdates)/;
 
 const WAITING_REASONS: readonly Reason[] = [
   'DependencyNotReady',
@@ -33,40 +35,72 @@ export interface DeployResult {
 
 export interface MergedChange {
   readonly commit: string;
-  readonly stacks: readonly { readonly name: string; readonly declaration: string; readonly isRemoved: boolean }[];
+  readonly stacks: readonly { readonly name: string; readonly effect: 'changed' | 'configured' | 'removed' }[];
   /** The errors that the change introduced and that belong to no stack. */
   readonly errors: LoadedFleet['diagnostics'];
 }
 
 /** Reads only commits of the tracked branch. */
-export async function readMergedChange(
-  { ctx, base, changedPaths }: SectionInput,
-  commit: string,
-): Promise<MergedChange> {
-  // The controller's reader would drop the snapshot that it is working with.
-  const reader = new FleetReader(ctx.deps);
-  const [before, after] = [(await reader.read(base)).fleet, (await reader.read(commit)).fleet];
-  // Other pull requests may have been merged since `base`.
-  const changed = filterAffected(listChangedStacks(before, after), [before, after], changedPaths);
-  const stacks = changed.map((name) => ({
-    name,
-    declaration: identifyDeclaration(after, name),
-    isRemoved: !isDeclared(after, name),
-  }));
+export async function readMergedChange(input: SectionInput, commit: string): Promise<MergedChange> {
+  const { ctx, changedPaths } = input;
+  const parent = await findCommitBefore(input, commit);
+  const [older, newer] = [await ctx.versions.readFleet(parent), await ctx.versions.readFleet(commit)];
+  const [before, after] = [older.fleet, newer.fleet];
+  const touched = [...new Set([...listDeclared(before), ...listDeclared(after)])]
+    .filter((name) => digestInputs(older, name) !== digestInputs(newer, name))
+    .sort();
+  const stacks: MergedChange['stacks'][number][] = [];
+  for (const [index, name] of filterAffected(touched, [before, after], changedPaths).entries()) {
+    const [old, stack] = [before.stacks.get(name), after.stacks.get(name)];
+    const settings = old && stack ? listSettingChanges(old, stack) : [];
+    const isChanged =
+      index >= MAX_COMPARED_STACKS ||
+      settings.some(({ path }) => GATE_SETTING.test(path)) ||
+      (await ctx.versions.compare(name, parent, commit)) !== 'same';
+    if (isChanged) stacks.push({ name, effect: isDeclared(after, name) ? 'changed' : 'removed' });
+    else if (settings.length > 0) stacks.push({ name, effect: 'configured' });
+  }
   const errors = after.diagnostics.filter(
     ({ severity, place }) => severity === 'error' && place && changedPaths.includes(place.file),
   );
   return { commit, stacks, errors };
 }
 
+/** Other pull requests may have been merged since `base`, and a rebase puts several commits on top of those. */
+async function findCommitBefore({ ctx, base, head, changedPaths }: SectionInput, merged: string): Promise<string> {
+  if (merged === head) return base;
+  const { source } = ctx.deps;
+  const paths = new Set(changedPaths);
+  const readContent = async (commit: string): Promise<string> =>
+    JSON.stringify((await source.list(commit)).entries.filter(({ path }) => paths.has(path)));
+  const original = await readContent(base);
+  for (let commit = merged, count = 0; count < MAX_SEARCHED_COMMITS; count++) {
+    const [parent, branch] = (await source.commit(commit)).parents;
+    if (parent === undefined) break;
+    if (branch === head || (await readContent(parent)) === original) return parent;
+    commit = parent;
+  }
+  return base;
+}
+
 export async function findDeployResults(input: SectionInput, change: MergedChange): Promise<readonly DeployResult[]> {
   const results: DeployResult[] = [];
-  for (const { name, declaration, isRemoved } of change.stacks) {
-    const isCurrent = identifyDeclaration(input.snapshot.fleet, name) === declaration;
-    const find = !isCurrent ? findPastResult : isRemoved ? findRemovalResult : findCurrentResult;
-    results.push({ stack: name, ...(await find(input, name, change.commit)) });
-  }
+  for (const stack of change.stacks)
+    results.push({ stack: stack.name, ...(await findResult(input, stack, change.commit)) });
   return results;
+}
+
+async function findResult(
+  input: SectionInput,
+  { name, effect }: MergedChange['stacks'][number],
+  commit: string,
+): Promise<Result> {
+  if (effect === 'configured') return { outcome: 'succeeded', detail: 'only its settings changed' };
+  const since = await input.ctx.versions.compare(name, commit, input.snapshot.revision.commit);
+  if (since === 'same')
+    return effect === 'removed' ? findRemovalResult(input, name) : findCurrentResult(input, name, commit);
+  const past = await findPastResult(input, name, commit);
+  return since === 'unknown' && past.outcome === 'superseded' ? WAITING : past;
 }
 
 type Result = Omit<DeployResult, 'stack'>;
@@ -83,8 +117,11 @@ async function readReady(input: SectionInput, name: string, commit: string): Pro
 }
 
 async function findCurrentResult(input: SectionInput, name: string, commit: string): Promise<Result> {
-  const { store } = input.ctx.deps;
+  const { store, state } = input.ctx.deps;
   const ready = await readReady(input, name, commit);
+  const rollback = state.stack.rollbacks.get(name);
+  if (rollback?.isHeld && !(await contains(input, rollback.revision, commit)))
+    return { outcome: 'waiting', detail: `an earlier rollback lasts until \`windlass resume ${name}\`` };
   if (ready?.reason === 'RolledBack') return { outcome: 'rolled back', detail: ready.message };
   // A stack that becomes unhealthy later was still deployed.
   const isApplied = !store.attempt(name) && (await contains(input, store.applied(name)?.revision ?? '', commit));
@@ -110,15 +147,22 @@ async function findRemovalResult({ ctx: { deps } }: SectionInput, name: string):
   if (!applied.prune) return { outcome: 'succeeded', detail: 'kept running because of `prune: false`' };
   const [event] = deps.store.events({ stack: name, limit: 1 });
   if (event?.reason === 'UninstallFailed') return { outcome: 'failed', detail: event.message };
-  const guarded = deps.store.conditions(name).find(({ reason }) => reason === 'PruneGuarded');
+  const guarded = deps.store
+    .conditions(name)
+    .find(({ reason }) => reason === 'PruneGuarded' || reason === 'OutsideWindow');
   return { outcome: 'waiting', detail: guarded?.message ?? 'the stack is not uninstalled yet' };
 }
 
 /** A later commit changed the stack again, so its status describes that commit. */
-async function findPastResult({ ctx }: SectionInput, name: string, commit: string): Promise<Result> {
-  const runs = listLiveRuns(ctx.deps.store, { stack: name, limit: MAX_RUNS }).filter(
-    ({ revision }) => revision === commit,
-  );
+async function findPastResult(input: SectionInput, name: string, commit: string): Promise<Result> {
+  const { ctx } = input;
+  const runs: RunRecord[] = [];
+  // The change may have been deployed together with later commits for other stacks.
+  for (const run of listLiveRuns(ctx.deps.store, { stack: name, limit: MAX_RUNS }).toReversed()) {
+    if (!(await contains(input, run.revision, commit))) continue;
+    if ((await ctx.versions.compare(name, commit, run.revision)) !== 'same') break;
+    runs.unshift(run);
+  }
   if (runs.some(({ outcome }) => outcome === 'succeeded')) return { outcome: 'succeeded', detail: '' };
   if (runs.some(({ outcome }) => outcome === 'running')) return WAITING;
   const failed = runs.find(({ outcome }) => outcome === 'failed');

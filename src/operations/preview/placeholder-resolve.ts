@@ -9,8 +9,10 @@ import { interpolate, withoutUnset } from '../../core/render/interpolation.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
+import type { StackVersion } from '../../core/state/stack-version.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { computeStackVersion } from '../hooks/hooks-digest.ts';
 import { readPins } from '../overlay/pins.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
 import { type StagedInputs, stageInputs } from '../resolve/inputs/stage-inputs.ts';
@@ -36,6 +38,8 @@ export interface PlaceholderRevision extends PublicRevision {
   readonly modelText: string;
   /** By service, the uses of variables that its resolved definition does not reflect. */
   readonly conversions: ReadonlyMap<string, string>;
+  /** It can be compared only with other versions that have the same placeholders. */
+  computeVersion(): Promise<StackVersion>;
 }
 
 export class PlaceholderResolve {
@@ -80,11 +84,24 @@ export class PlaceholderResolve {
     const inputs = await this.#stage(deps, signal);
     this.#plainEnvFiles = findPlainEnvFiles(inputs, this.#placeholders);
     this.hiddenExtends = findHiddenExtends(inputs, this.#placeholders, this.guessed.length > 0);
-    const closed = await new Resolver(deps).resolve(this.#stack, this.#snapshot, signal, { closed: true });
+    const resolver = new Resolver(deps);
+    const closed = await resolver.resolve(this.#stack, this.#snapshot, signal, { closed: true });
     // Closed secrets all count as not generated yet, which would look like a lost vault.
     const resolved = { ...closed, unminted: [] };
     const modelText = await resolved.modelText(signal);
-    return { stack, snapshot, resolved, desired: resolved.desired, modelText, ...this.#findConversions(inputs) };
+    const computeVersion = () =>
+      computeStackVersion({ stack, snapshot, resolved }, (service) =>
+        resolver.resolveForJob(this.#stack, this.#snapshot, service, signal, 'closed'),
+      );
+    return {
+      stack,
+      snapshot,
+      resolved,
+      desired: resolved.desired,
+      modelText,
+      computeVersion,
+      ...this.#findConversions(inputs),
+    };
   }
 
   /** A private variable may name a folder of the stack as well as one of the host. */

@@ -20,6 +20,7 @@ import { FleetReader } from '../source/fleet-reader.ts';
 import { mergeInMemory } from './merged-source.ts';
 import { PlaceholderPorts } from './placeholder-ports.ts';
 import { PreviewNodes } from './preview-nodes.ts';
+import { reportHolds } from './report-holds.ts';
 import { addSettings, reportNotPreviewed, reportRemoval, reportStack } from './report-stack.ts';
 import { restrictDependencies } from './restricted-ports.ts';
 import { usesChangedFile } from './tracked-inputs.ts';
@@ -66,20 +67,20 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
     ...unreachable.map((name) => reportNotPreviewed(name, `node ${getNodeName(name)} is unreachable`)),
     ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),
   ];
-  const findPrediction = (name: string) => {
-    const evaluated = evaluations.flatMap((item) => (item.name === name && getEvaluatedStack(item)) || [])[0];
-    return evaluated && nodes.findPrediction(evaluated);
-  };
+  const completed: StackReport[] = [];
+  for (const stack of stacks) {
+    const evaluated = evaluations.flatMap((item) => (item.name === stack.name && getEvaluatedStack(item)) || [])[0];
+    const report = addSettings(deps, stack, { before, after: fleet }, evaluated && nodes.findPrediction(evaluated));
+    completed.push(evaluated ? await reportHolds(input, nodes, evaluated, report) : report);
+  }
+  signal.throwIfAborted();
   const inventory = new Map(listInventory(deps).map((applied) => [applied.stack, applied]));
   const { guard } = planPrune(fleet, [...inventory.values()], deps.settings.pruneLimit);
   const report = {
     diagnostics,
     warnings:
       guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
-    stacks: [
-      ...stacks.map((stack) => addSettings(deps, stack, { before, after: fleet }, findPrediction(stack.name))),
-      ...removed.map((name) => reportRemoval(name, inventory.get(name))),
-    ],
+    stacks: [...completed, ...removed.map((name) => reportRemoval(name, inventory.get(name)))],
   };
   return mapTexts(report, (text) => placeholders.explain(text).replaceAll(UNCOMPARED, ''));
 }

@@ -7,11 +7,14 @@ import { listChangedFiles } from '../../core/plan/changed-files.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
 import type { FieldSources } from '../../core/preview/publish-fields.ts';
 import { rebaseDesired, withUnknownHash } from '../../core/preview/rebase-desired.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import type { StackVersion } from '../../core/state/stack-version.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listSecretBlobs } from '../reconcile/stack-versions.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { type ResolveOptions, Resolver } from '../resolve/resolver.ts';
@@ -111,6 +114,24 @@ export class PreviewResolver extends Resolver {
     };
   }
 
+  /** Returns the stack's version with placeholders, or null if the commit is not in git or does not resolve with them. */
+  async readVersion(name: string, commit: string): Promise<StackVersion | null> {
+    try {
+      const snapshot = await this.#reader.read(commit);
+      const stack = snapshot.fleet.stacks.get(name);
+      if (!stack) return null;
+      const revision = await new PlaceholderResolve(this.#deps, this.#scope, stack, snapshot).run();
+      const version = await revision.computeVersion();
+      const hidden = JSON.stringify([
+        [...revision.conversions].filter(([, uses]) => uses),
+        listSecretBlobs(snapshot, name),
+      ]);
+      return { ...version, digest: digestParts(version.digest, hidden) };
+    } catch (error) {
+      return ignoreUnresolvable(error);
+    }
+  }
+
   /** The tracked branch comes first. It differs from what is deployed while a stack is held, restored or failing. */
   async #findReferences(name: string, deployed: Desired | undefined): Promise<readonly Reference[]> {
     const { store, state } = this.#deps.real;
@@ -138,9 +159,7 @@ export class PreviewResolver extends Resolver {
       const resolve = new PlaceholderResolve(this.#deps, this.#scope, stack, snapshot);
       return { real, resolve, baseline: await resolve.run() };
     } catch (error) {
-      if (error instanceof InvalidStack) return null;
-      if (error instanceof Fault && (error.retry !== 'retry' || error.code === 'GIT_OBJECT_MISSING')) return null;
-      throw error;
+      return ignoreUnresolvable(error);
     }
   }
 
@@ -188,6 +207,12 @@ export class PreviewResolver extends Resolver {
     }));
     return { ...desired, services };
   }
+}
+
+function ignoreUnresolvable(error: unknown): null {
+  if (error instanceof InvalidStack) return null;
+  if (error instanceof Fault && (error.retry !== 'retry' || error.code === 'GIT_OBJECT_MISSING')) return null;
+  throw error;
 }
 
 const listHostVariables = (resolves: readonly PlaceholderResolve[]): ReadonlySet<string> =>

@@ -17,9 +17,7 @@ import { type Desired, formatUnset } from '../../core/state/desired.ts';
 import type { Location } from '../../core/storage/location.ts';
 import { describeFinding, type LeftBehind } from '../../core/storage/record.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { selectActiveHold } from '../guards/active-holds.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
-import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import type { PreviewNodes } from './preview-nodes.ts';
@@ -111,7 +109,6 @@ function describeFault({ code, message, help, data }: Fault): Diagnostic {
 function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, prediction: Prediction): StackReport {
   const { name, stack, diff, resolved } = evaluated;
   const { baseline, proposed } = prediction;
-  const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
   const hasChanges = diff.changes.length > 0;
   const doubtful = prediction.doubtful.filter((service) => diff.untouched.includes(service));
   const unplanned = Object.entries(stack.jobs).filter(
@@ -121,9 +118,6 @@ function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, predi
     ...(hasChanges ? previewHooks(evaluated) : []).map(
       ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
     ),
-    hold && `The stack is ${hold.kind}, so it is not deployed until it is resumed.`,
-    isRejectedBy(deps.state.stack.rollbacks.get(name), evaluated) &&
-      'This version was rolled back, so it is not deployed again.',
     doubtful.length > 0 && `The values that were not read decide whether ${doubtful.join(', ')} changes.`,
     ...unplanned.map(
       ([job, { service }]) => `Changes to ${service}, which only job ${job} runs, are not shown: read the diff.`,

@@ -57,6 +57,8 @@ const summarizeLiveState = ({ store, state }: Dependencies): string =>
   JSON.stringify([
     store.allApplied().map(({ stack, desired }) => [stack, desired.digest, store.attempt(stack)?.digest]),
     [...store.allHolds()],
+    [...state.stack.rollbacks.entries()],
+    [...state.stack.resumedRollbacks.entries()],
     state.source.envOutlines.list().map(({ fingerprint }) => fingerprint),
     state.stack.resolvedFromGit.list().map(({ inputDigest }) => inputDigest),
   ]);

@@ -6,7 +6,6 @@ import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired, selectActiveHold } from '../guards/active-holds.ts';
 import { BLOCKING_STATES, type Blocker } from '../guards/blocking-states.ts';
-import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
 
 /** A blocked stack is shown as held. */
@@ -29,26 +28,6 @@ export function findCurrentHold(
 ): Hold | null {
   const restore = BLOCKING_STATES.restore(deps, { stack: stack.name, restoring });
   return restore ? toHold(deps, restore) : selectActiveHold(stack, deps.store.holds(stack.name), deps.clock.nowMs());
-}
-
-/**
- * Deletes the holds that the accepted commit ends, so that reverting the commit does not bring them back. If a stack
- * was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does not deploy
- * over the restored data.
- */
-export function updateRestoreHolds({ store, state, source }: Dependencies, { fleet, revision }: FleetSnapshot): void {
-  // Only the accepted commit may bind or end a hold.
-  if (state.source.acceptedCommits.get(source.spec.name) !== revision.commit) return;
-  for (const [name, holds] of store.allHolds()) {
-    const declared = fleet.stacks.get(name)?.sourceDigest;
-    if (declared === undefined) continue;
-    for (const hold of holds)
-      if (hold.whileDeclared === undefined) {
-        if (!isRestoredHold(hold)) continue;
-        const reason = `${hold.reason}; to deploy the version in git, commit a change to the stack or run \`windlass resume ${name}\``;
-        store.putHold(name, { ...hold, reason, whileDeclared: declared });
-      } else if (hold.whileDeclared !== declared) store.deleteHold(name, hold.kind, hold.service);
-  }
 }
 
 /** Lists the holds that are in effect, using only the stored state. */

@@ -1,7 +1,7 @@
 // Decides whether to deploy a stack now, by its holds, drift setting, heal backoff, dependencies and deploy windows.
 
 import type { Hold } from '../../core/state/applied.ts';
-import { checkDeployWindows } from '../../core/status/deploy-window.ts';
+import { checkDeployWindows, toWindowOutcome } from '../../core/status/deploy-window.ts';
 import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import { getAttemptLimit } from '../../core/status/limited-attempts.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
@@ -31,8 +31,8 @@ export function decide(facts: StackFacts, policy: Policy): Decision {
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
     return { kind: 'wait', outcome: { kind: 'waiting', ...facts.unreadyDependency } };
   if (policy.obeysWindows) {
-    const { open, nextOpenMs } = checkDeployWindows(facts.windows, facts.nowMs);
-    if (!open) return { kind: 'wait', outcome: { kind: 'outside-window', nextOpenMs: nextOpenMs ?? 0 } };
+    const window = checkDeployWindows(facts.windows, facts.nowMs, facts.predecessorWindows);
+    if (!window.open) return { kind: 'wait', outcome: toWindowOutcome(window) };
   }
   return { kind: 'deploy' };
 }

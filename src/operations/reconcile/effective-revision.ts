@@ -6,16 +6,17 @@ import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
-import type { RollbackRecord } from '../../state/records/rollback.ts';
+import { describeRollback, type RollbackRecord } from '../../state/records/rollback.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
-import { digestDeclaration, digestDeployHooks } from '../hooks/hooks-digest.ts';
+import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
+import type { StackVersions } from './stack-versions.ts';
 
 /** Whether this is the version that was rolled back, with the same hooks. */
 export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
@@ -33,11 +34,13 @@ export class EffectiveRevisions {
   readonly #deps: Dependencies;
   readonly #reader: FleetReader;
   readonly #evaluator: StackEvaluator;
+  readonly #versions: StackVersions;
 
-  constructor(deps: Dependencies, reader: FleetReader, evaluator: StackEvaluator) {
+  constructor(deps: Dependencies, reader: FleetReader, evaluator: StackEvaluator, versions: StackVersions) {
     this.#deps = deps;
     this.#reader = reader;
     this.#evaluator = evaluator;
+    this.#versions = versions;
   }
 
   readRollback(stack: string): RollbackRecord | null {
@@ -52,7 +55,7 @@ export class EffectiveRevisions {
     const { store, clock } = this.#deps;
     const holds = store.holds(stack.name);
     // Check all holds, because a manual hold takes precedence and would hide the others.
-    const activeHolds = listActiveHolds(stack, holds, clock.nowMs());
+    const activeHolds = listActiveHolds(holds, clock.nowMs());
     if (activeHolds.some(isMovedHold)) return true;
     if (selectActiveHold(stack, holds, clock.nowMs()) === null || activeHolds.some(isUnrestoredHold)) return false;
     return store.applied(stack.name) === null && store.attempt(stack.name) === null;
@@ -89,25 +92,40 @@ export class EffectiveRevisions {
     return Promise.all([
       ...requestStacks,
       ...evaluations.map(async (result) => {
+        const rollback = this.readRollback(result.name);
+        if (!rollback) return result;
         // A revision that was rolled back may conflict with files or data, but that does not concern the one that runs instead.
         const evaluation =
-          result.kind === 'refused' && REVISION_CONFLICTS.has(result.fault.code)
+          result.kind === 'refused' && (rollback.isHeld || REVISION_CONFLICTS.has(result.fault.code))
             ? (result.evaluated ?? result)
             : result;
-        const rollback = evaluation.kind === 'evaluated' ? this.readRollback(evaluation.name) : null;
-        if (evaluation.kind !== 'evaluated' || !rollback || !isRejectedBy(rollback, evaluation)) return result;
+        if (evaluation.kind !== 'evaluated' || !(await this.#isRejected(rollback, evaluation))) return result;
         const target = await this.#reader.read(rollback.instead);
         const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index, undefined, undefined, {
-          updates,
+          ...(rollback.isHeld ? {} : { updates }),
           rollback: rollback.images,
         });
         if (rolledBack?.kind !== 'evaluated') return rolledBack ?? evaluation;
         return {
           ...rolledBack,
-          rolledBackFrom: { revision: snapshot.revision.commit, reason: rollback.reason },
+          rolledBackFrom: {
+            revision: snapshot.revision.commit,
+            reason: describeRollback(result.name, rollback),
+            isManual: rollback.request !== undefined,
+            windows: evaluation.stack.windows,
+          },
         };
       }),
     ]);
+  }
+
+  /** A new secret or host file may be the fix too, so any other desired state ends a rollback that is not held. */
+  async #isRejected(rollback: RollbackRecord, evaluated: EvaluatedStack): Promise<boolean> {
+    if (rollback.isHeld || isRejectedBy(rollback, evaluated)) return true;
+    if (rollback.digest !== evaluated.resolved.desired.digest) return false;
+    // The stored digest of the hooks may cover files that they do not read.
+    const { name, snapshot } = evaluated;
+    return (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit)) !== 'changed';
   }
 
   async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<StackEvaluation> {
@@ -121,16 +139,13 @@ export class EffectiveRevisions {
     }
   }
 
-  /**
-   * Returns the rollback target while the rejected declaration is unchanged, and otherwise `snapshot`. It does not run
-   * Compose.
-   */
+  /** Returns the rollback target until a commit ends the rollback, and otherwise `snapshot`. */
   async findEffectiveSnapshot(name: string, snapshot: FleetSnapshot): Promise<FleetSnapshot> {
     const rollback = this.readRollback(name);
     const wanted = snapshot.fleet.stacks.get(name);
     if (!rollback || !wanted) return snapshot;
-    const before = (await this.#reader.read(rollback.revision)).fleet.stacks.get(name);
-    const isUnchanged = before !== undefined && digestDeclaration(before) === digestDeclaration(wanted);
+    const isUnchanged =
+      rollback.isHeld || (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit)) === 'same';
     return isUnchanged ? this.#reader.read(rollback.instead) : snapshot;
   }
 

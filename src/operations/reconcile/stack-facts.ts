@@ -5,7 +5,7 @@ import { findExternalContainer } from '../../core/diff/namespaces.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
-import type { DeployWindow } from '../../core/status/deploy-window.ts';
+import { type DeployWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import { getLimitedFault } from '../../core/status/limited-attempts.ts';
 import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
@@ -39,8 +39,10 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   /** The error of the last attempt, if Swarm rolled back or paused its update and the stack has not recovered. */
   readonly haltFault?: FaultFacts | null;
   readonly unreadyDependency: UnreadyDependency | null;
-  /** The stack's own deploy windows, or else those of the settings. */
+  /** The windows of the stack, the fleet and the settings that apply. A rollback has none. */
   readonly windows: readonly DeployWindow[];
+  /** The windows of each removed stack that this deploy replaces. */
+  readonly predecessorWindows?: readonly (readonly DeployWindow[])[];
 }
 
 export function collectStackFacts(
@@ -75,9 +77,19 @@ export function collectStackFacts(
     oneShotFault: getLimitedFault(attempt),
     haltFault: isUnfixed && !hasRecovered && !canContinue ? getHaltFault(attempt) : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
-    unreadyDependency,
-    windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,
+    unreadyDependency: isRollback(evaluated) ? null : unreadyDependency,
+    windows: listDeployWindows(deps, evaluated),
   };
+}
+
+/** A rollback waits for neither a dependency nor a window. */
+const isRollback = (evaluated: EvaluatedStack): boolean =>
+  evaluated.rolledBackFrom !== null && determineDeployOperation(evaluated, evaluated.attempt) === 'rollback';
+
+export function listDeployWindows({ settings }: Dependencies, evaluated: EvaluatedStack): readonly DeployWindow[] {
+  const { stack, rolledBackFrom } = evaluated;
+  if (isRollback(evaluated)) return [];
+  return selectWindows(rolledBackFrom?.windows ?? stack.windows, settings.windows);
 }
 
 const REJOIN_CAUSES: ReadonlySet<Cause> = new Set(['stranger-replaced', 'shared-mounts-changed', 'namespace-lost']);

@@ -2,6 +2,7 @@
 
 import type { Applied } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
+import { omitFleetFreezes } from '../../core/status/deploy-window.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
@@ -48,6 +49,7 @@ export function updateStackStatus(
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
+  if (evaluated) storeWindows(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);
@@ -62,6 +64,7 @@ export function updateStackStatus(
     revision,
     appliedRevision: applied?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
+    isManualRollback: evaluated?.rolledBackFrom?.isManual,
     lostData: describeUnplanned(stack, deps.state.stack.storage.get(stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
@@ -83,6 +86,13 @@ export function updateStackStatus(
     requeue: status.requeue,
     event: publishEvent(deps, { ...status.event, stack, revision }),
   };
+}
+
+/** By the time of a stack's removal, its declaration is gone. */
+function storeWindows({ state }: Dependencies, { name, snapshot, rolledBackFrom }: EvaluatedStack): void {
+  const windows = omitFleetFreezes(rolledBackFrom?.windows ?? snapshot.fleet.stacks.get(name)?.windows ?? []);
+  if (JSON.stringify(windows) !== JSON.stringify(state.stack.windows.get(name) ?? []))
+    state.stack.windows.put(name, windows);
 }
 
 function readHealth(

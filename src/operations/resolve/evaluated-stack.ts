@@ -39,7 +39,13 @@ export interface EvaluatedStack {
   /** The operator lets a takeover replace a built image with one that differs. */
   readonly acceptsLoss?: boolean;
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
-  readonly rolledBackFrom: { readonly revision: string; readonly reason: string } | null;
+  readonly rolledBackFrom: {
+    readonly revision: string;
+    readonly reason: string;
+    readonly isManual?: boolean;
+    /** The windows that git declares now, which a new image obeys. */
+    readonly windows?: LoadedStack['windows'];
+  } | null;
 }
 
 export type StackEvaluation =

@@ -133,21 +133,22 @@ export class Resolver {
   }
 
   /**
-   * Resolves the stack with the profiles of a job's service enabled, and creates missing secrets. The result is never
-   * deployed, so it stays out of the cache.
+   * Resolves the stack with the profiles of a job's service enabled, and by default creates missing secrets. The result
+   * is never deployed, so it stays out of the cache.
    */
   async resolveForJob(
     stack: LoadedStack,
     snapshot: FleetSnapshot,
     jobService: string,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
+    secretUse: ResolveRequest['secretUse'] = 'mint',
   ): Promise<{ readonly desired: Desired; readonly model: Model }> {
     const variant = this.#findVariant(stack, snapshot);
-    const resolution = new Resolution(this.#deps, { stack, snapshot, variant, secretUse: 'mint', signal, jobService });
+    const resolution = new Resolution(this.#deps, { stack, snapshot, variant, secretUse, signal, jobService });
     const { result, model } = await this.#slots.run(() => this.#runPipeline(resolution));
     const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
     if (errors.length > 0) throw new InvalidStack(errors);
-    await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
+    if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
     return { desired: result.desired, model };
   }
 

@@ -6,11 +6,14 @@ import { dirname } from '../../core/spec/repository-path.ts';
 import { formatImage, type ImagePins } from '../../core/state/image-pin.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Source } from '../../ports/source.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** Each commit of a search costs a listing of the whole repository. */
 const MAX_SEARCHED_COMMITS = 100;
 const MAX_REMEMBERED = 5_000;
+const MAX_STORED_COMPARISONS = 300;
+const MAX_SEARCHED_RUNS = 200;
 /** It gives every stack its defaults and variables. */
 const FLEET_FILE = 'fleet.yaml';
 
@@ -26,19 +29,20 @@ export async function summarizeCommit(deps: Dependencies, id: string): Promise<C
 }
 
 /**
- * Returns the newest commit up to `revision` that changed one of the files that the stack has in `fleet`. If there is
- * none within reach, it returns `revision` itself.
+ * Returns the newest commit up to `revision` that changed the stack, among those that touch the files that it has in
+ * `fleet`. If there is none within reach, it returns `revision` itself.
  */
 export async function findLastChange(
-  deps: Dependencies,
+  ctx: OperationContext,
   fleet: LoadedFleet | undefined,
   stack: string,
   revision: string,
 ): Promise<CommitSummary | null> {
+  const { deps } = ctx;
   const applied = deps.store.applied(stack);
   const start = applied?.revision === revision ? (applied.firstRevision ?? revision) : revision;
   const paths = fleet && revision !== '' ? listPaths(fleet, stack) : [];
-  const found = paths.length === 0 ? null : await searchHistory(deps.source, stack, paths, start).catch(ignoreFault);
+  const found = paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start).catch(ignoreFault);
   return summarizeCommit(deps, found ?? start);
 }
 
@@ -62,20 +66,22 @@ export function formatImageChanges(before: ImagePins, after: ImagePins): readonl
 function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly string[] {
   const stack = stacks.get(name);
   const declarations = stack ? [stack.place.file] : (broken.get(name) ?? []).flatMap(({ place }) => place?.file ?? []);
-  const folders = declarations.map(dirname).filter((folder) => folder !== '' && folder !== 'stacks');
+  const files = [...declarations, ...(stack?.files ?? []).map(({ path }) => path)];
+  const folders = [...new Set(files.map(dirname))].filter((folder) => folder !== '' && folder !== 'stacks');
   const app = stack?.layout.kind === 'app' ? [stack.layout.app.directory] : [];
-  const paths = [
-    ...declarations,
-    ...folders,
-    ...app,
-    ...Object.keys(stack?.submodules ?? {}),
-    ...(stack?.files ?? []).map(({ path }) => path),
-  ];
-  return paths.length === 0 ? [] : [...paths, FLEET_FILE];
+  const paths = [...files, ...folders, ...app, ...Object.keys(stack?.submodules ?? {})];
+  const providers = Object.values(stack?.integrate ?? {}).flatMap((provider) => stacks.get(provider)?.place.file ?? []);
+  return paths.length === 0 ? [] : [...paths, ...providers, FLEET_FILE];
 }
 
 /** Like `git log -- PATHS`, it follows a merge into the parent that brought the change. */
-async function searchHistory(source: Source, stack: string, paths: readonly string[], start: string): Promise<string> {
+async function searchHistory(
+  ctx: OperationContext,
+  stack: string,
+  paths: readonly string[],
+  start: string,
+): Promise<string> {
+  const { source } = ctx.deps;
   const known = remembered.get(source) ?? new Map<string, string>();
   remembered.set(source, known);
   if (known.size > MAX_REMEMBERED) known.clear();
@@ -87,11 +93,26 @@ async function searchHistory(source: Source, stack: string, paths: readonly stri
   };
   const passed = [start];
   let result = known.get(`${stack} ${start}`);
-  const content = result ? '' : await readContent(start);
+  let content = result ? '' : await readContent(start);
   for (let commit = start; result === undefined; ) {
     let unchanged: string | undefined;
-    for (const parent of (await source.commit(commit)).parents)
-      if (unchanged === undefined && (await readContent(parent)) === content) unchanged = parent;
+    const parents = new Map<string, string>();
+    for (const parent of (await source.commit(commit)).parents) {
+      parents.set(parent, await readContent(parent));
+      if (parents.get(parent) !== content) continue;
+      unchanged = parent;
+      break;
+    }
+    for (const [parent, parentContent] of unchanged === undefined ? parents : []) {
+      // Usually only one commit has touched the files between two deploys, and then Compose need not be asked.
+      const replaced = findReplacedRevision(ctx.deps, stack, start);
+      if (replaced && (await readContent(replaced).catch(ignoreFault)) === parentContent) continue;
+      const isChanged = await changesStack(ctx, stack, parent, commit);
+      if (isChanged === null) return commit;
+      if (isChanged) continue;
+      [unchanged, content] = [parent, parentContent];
+      break;
+    }
     if (unchanged === undefined) result = commit;
     else if (passed.length >= MAX_SEARCHED_COMMITS) {
       known.set(`${stack} ${start}`, start);
@@ -104,4 +125,38 @@ async function searchHistory(source: Source, stack: string, paths: readonly stri
   }
   for (const commit of passed) known.set(`${stack} ${commit}`, result);
   return result;
+}
+
+/** Returns the revision of the deploy before that of `revision`, if only git can have made the two differ. */
+function findReplacedRevision({ store, state }: Dependencies, stack: string, revision: string): string | undefined {
+  const inputs = state.stack.resolveMetadata.get(stack);
+  if (inputs?.secrets.length !== 0 || inputs.hostFiles?.length !== 0) return undefined;
+  const deploys = store.runs({ stack, limit: MAX_SEARCHED_RUNS }).filter(({ operation }) => operation === 'deploy');
+  const index = deploys.findLastIndex((run) => run.revision === revision);
+  const [deploy, earlier] = [deploys[index], deploys[index + 1]];
+  return deploy && earlier?.digest !== deploy.digest ? earlier?.revision : undefined;
+}
+
+/** Returns null if that cannot be found out now. */
+async function changesStack(
+  ctx: OperationContext,
+  stack: string,
+  parent: string,
+  commit: string,
+): Promise<boolean | null> {
+  const { store, state, source } = ctx.deps;
+  const { comparedCommits } = state.stack;
+  const key = `${parent.slice(0, 12)} ${commit.slice(0, 12)}`;
+  const stored = comparedCommits.get(stack)?.[key];
+  if (stored !== undefined) return stored;
+  // The history is needed most during an outage, and must not wait for the node.
+  if (store.conditions(stack).some(({ reason }) => reason === 'EngineUnreachable')) return null;
+  // A rehearsal's commit may come from an unmerged branch.
+  const accepted = state.source.acceptedCommits.get(source.spec.name);
+  if (accepted !== null && !(await source.descends(accepted, commit))) return null;
+  const comparison = await ctx.versions.compare(stack, parent, commit);
+  if (comparison === 'unknown') return null;
+  const kept = Object.entries(comparedCommits.get(stack) ?? {}).slice(1 - MAX_STORED_COMPARISONS);
+  if (store.applied(stack)) comparedCommits.put(stack, { ...Object.fromEntries(kept), [key]: comparison !== 'same' });
+  return comparison !== 'same';
 }

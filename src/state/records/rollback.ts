@@ -16,6 +16,19 @@ export interface RollbackRecord {
   readonly isImageOnly?: true;
   /** The start of the hold that postponed the rollback. The `resume` that lifts that hold keeps the rollback. */
   readonly heldSinceMs?: number;
-  /** Who asked for it, and when. */
-  readonly request?: { readonly trigger: string; readonly atMs: number };
+  /** Who asked for it, and when. `user` is the login name of someone who ran the command on the host. */
+  readonly request?: { readonly trigger: string; readonly atMs: number; readonly user?: string };
+  /** No commit ends it, only `resume`. */
+  readonly isHeld?: true;
+  /** What failed, if the rollback was automatic. Absent in older records. */
+  readonly cause?: { readonly service?: string; readonly isHook?: true };
+}
+
+/** Returns who asked for a manual rollback, or undefined. */
+export const getRequester = ({ request }: RollbackRecord): string | undefined => request?.user ?? request?.trigger;
+
+export function describeRollback(stack: string, rollback: RollbackRecord): string {
+  const requester = getRequester(rollback);
+  const hold = rollback.isHeld ? `; no commit is deployed until \`windlass resume ${stack}\`` : '';
+  return `${rollback.reason}${requester ? ` by ${requester}` : ''}${hold}`;
 }

@@ -9,6 +9,7 @@ import type { CreatedRecord } from '../../core/state/created.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { StorageRecord } from '../../core/storage/record.ts';
@@ -44,6 +45,16 @@ export function defineStackScope(store: StateStore) {
       clearOn: ['purge', 'drill-end'],
     }),
     rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** The rolled back state that was last resumed, and the pull requests that were open then. */
+    resumedRollbacks: define<{ readonly digest: string; readonly pullRequests: readonly number[] }>('resumed/', {
+      clearOn: 'always',
+    }),
+    /** The commit whose version of the stack the hold of that time keeps out. */
+    heldCommits: define<{ readonly sinceMs: number; readonly commit: string }>('held-commit/', { clearOn: 'always' }),
+    /** Whether each of the last compared commits changed the stack, by `PARENT COMMIT`. It only saves calls of Compose. */
+    comparedCommits: define<Readonly<Record<string, boolean>>>('compared-commits/', { clearOn: 'always' }),
+    /** The windows that the stack's removal obeys. Absent if it never had any, or if an older version deployed it. */
+    windows: define<readonly DeployWindow[]>('windows/', { clearOn: 'always' }),
     imageChecks: define<ImageCheck>('image-check/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** The IDs of the images that are known to have come from their registry. */
     pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),

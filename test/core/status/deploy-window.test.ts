@@ -92,3 +92,29 @@ describe('window validation', () => {
     else expect(validateWindow(candidate)).toMatch(expected);
   });
 });
+
+describe('freezes', () => {
+  const hours = (count: number) => ({ durationMs: count * 3_600_000, timezone: 'UTC' });
+  const friday = Date.parse('2026-12-18T12:00Z');
+
+  it('skips the openings that freezes cover', () => {
+    const windows = [
+      { allow: '0 9 * * *', ...hours(8) },
+      { deny: '0 12 * * 5', ...hours(60) },
+      { deny: '0 0 21 12 *', ...hours(10) },
+    ];
+    expect(checkDeployWindows(windows, friday - 1).open).toBe(true);
+    expect(checkDeployWindows(windows, friday)).toEqual({ open: false, nextOpenMs: Date.parse('2026-12-21T10:00Z') });
+  });
+
+  it('ends the search in a freeze without end', () => {
+    expect(checkDeployWindows([{ deny: '* * * * *', ...hours(1) }], friday)).toMatchObject({
+      open: false,
+      isLowerBound: true,
+    });
+  });
+
+  it.each([{}, { allow: '0 0 * * *', deny: '0 0 * * *' }, { deny: '99 0 * * *' }])('rejects %j', (start) => {
+    expect(validateWindow({ ...start, ...hours(1) })).not.toBeNull();
+  });
+});

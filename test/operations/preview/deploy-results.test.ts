@@ -39,10 +39,11 @@ it('waits for the deploy and the uninstall, and keeps their result after a later
   expect(await read()).toEqual(['success', 'blog succeeded', 'shop succeeded']);
 });
 
-it.each<[string, Files, string[]]>([
+it.each<[string, Files, (string | undefined)[]]>([
   ['a missing image', { [SHOP]: 'services: { web: { image: missing } }' }, ['failure', 'shop failed']],
   ['an invalid file', { [SHOP]: compose('imag: x') }, ['failure', 'shop failed']],
-  ['no container change', { [SHOP]: `${compose()}# comment\n` }, ['success', 'shop succeeded']],
+  ['nothing for a comment', { [SHOP]: `${compose()}# comment\n` }, [undefined]],
+  ['a new setting', { 'stacks/shop/stack.yaml': stackFile('drift: warn') }, ['success', 'shop succeeded']],
   [
     'a rollback',
     {

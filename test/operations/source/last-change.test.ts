@@ -12,25 +12,26 @@ beforeEach(() => {
 afterEach(() => sim.dispose());
 
 const shop = (tag: string) => ({
-  'stacks/shop/compose.yaml': `services: { web: { image: "windlass-test/web:${tag}", volumes: ["../../shared:/shared:ro"] } }`,
+  'stacks/shop/compose.yaml': `services: { web: { image: "windlass-test/web:${tag}", user: "\${ID:-1}", volumes: ["../../shared:/shared:ro"] } }`,
 });
 const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';
-const install = () => sim.source.push({ ...shop('1'), 'shared/a': '1', 'stacks/shop/note': '' });
+const install = () => sim.source.push({ ...shop('1'), 'shared/a': '1', 'shared/b': '1', 'stacks/shop/note': '' });
 
 async function find(revision: string) {
-  return (await findLastChange(sim.deps, (await sim.ctx.reader.read(revision)).fleet, 'shop', revision))?.id;
+  return (await findLastChange(sim.ctx, (await sim.ctx.reader.read(revision)).fleet, 'shop', revision))?.id;
 }
 
 it.each([
   ['its Compose file', shop('2')],
   ['a file that it mounts from another folder', { 'shared/a': '2' }],
-  ['a file that is gone from its folder', { 'stacks/shop/note': null }],
+  ['a file that is gone from that folder', { 'shared/b': null }],
   ['its Compose file, into an invalid one', { 'stacks/shop/compose.yaml': 'services: [' }],
-  ['fleet.yaml', { 'fleet.yaml': FLEET }],
+  ['its variable in fleet.yaml', { 'fleet.yaml': `${FLEET}vars: { ID: 2 }` }],
 ])('passes over later commits to the one that changed %s', async (_, files) => {
   install();
   const change = sim.source.push(files);
   sim.source.push({ 'stacks/blog/compose.yaml': 'services: { web: { image: "windlass-test/web:1" } }' });
+  sim.source.push({ 'stacks/shop/note': 'unused' });
   expect(await find(sim.source.push({ 'README.md': 'text' }))).toBe(change);
 });
 

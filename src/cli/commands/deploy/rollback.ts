@@ -1,4 +1,4 @@
-// `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
+// `windlass rollback`: deploys an earlier revision of a stack.
 
 import type { RollbackPlan } from '../../../app/deployments/rollback-plan.ts';
 import { oneLine } from '../../../core/escape-text.ts';
@@ -16,7 +16,7 @@ export const command: Command = {
   path: ['rollback'],
   summary: 'roll a stack back to its previous revision',
   details:
-    'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until the stack changes in git.',
+    'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until a commit changes the stack. It needs no git server, and ignores deploy windows.',
   usage: 'STACK',
   example: 'windlass rollback shop --yes',
   arity: [1, 1],
@@ -24,10 +24,11 @@ export const command: Command = {
   remote: true,
   flags: {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (7 to 40 hex digits)' },
+    hold: { type: 'boolean', help: 'deploy no commit until `windlass resume`' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args, openServices, stop, call }) {
+  async run({ io, json, flags, args, openServices, stop, call, env }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{7,40}$/.test(target))
@@ -35,9 +36,10 @@ export const command: Command = {
     const app = await openServices('state');
     let plan: RollbackPlan | undefined;
     const { result, details } = await app.deployments.rollback(
-      { stack, to: target },
+      { stack, to: target, hold: flags['hold'] === true },
       {
         ...call,
+        user: env['SUDO_USER'] || env['USER'] || env['LOGNAME'] || undefined,
         progress: await createProgressObserver(io, flags),
         confirm: () =>
           requireConfirmation({ io, flags, stop }, `Roll back ${stack}?`, 'review the preview above, then pass --yes'),
@@ -49,13 +51,15 @@ export const command: Command = {
           io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
           const painter = io.stderrPainter;
           io.log([...paintDiff(painter, formatStackDiff(diff)), ...formatPhases(painter, hooks)].join('\n'));
+          if (shown.closedWindow) io.log(`${shown.closedWindow}; the rollback goes ahead`);
         },
       },
     );
     if (json) io.json(result);
     const commit = result.to;
     const imageHint = plan?.replacesImages ? '; the images that it left are skipped until that resume' : '';
-    const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\`${imageHint}`;
+    const end = flags['hold'] === true || plan?.staysHeld ? 'only' : 'after its next change in git, or';
+    const resumeHint = `it follows git again ${end} after \`windlass resume ${stack}\`${imageHint}`;
     const failures = details?.failures ?? new Map<string, Fault>();
     for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
     const [first] = failures.values();

@@ -9,6 +9,7 @@ import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { type Command, countFlag } from '../../command.ts';
+import { formatKeptLog } from '../../views/fault.ts';
 import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
 import { formatRehearsalDetails } from '../../views/rehearsal.ts';
 import { formatTable } from '../../views/table.ts';
@@ -47,7 +48,7 @@ export const command: Command = {
           // Details are shown only for a single stack, to keep the full list readable.
           (args[0] === undefined
             ? ''
-            : `${formatRequestPlans(runs)}${formatRehearsals(runs)}${formatFailedHooks(io, args[0], runs)}`),
+            : `${formatRequestPlans(runs)}${formatRehearsals(runs)}${formatKeptLogs(runs)}${formatFailedHooks(io, args[0], runs)}`),
       );
     return 0;
   },
@@ -63,6 +64,20 @@ function formatRehearsals(runs: readonly RunRecord[]): string {
     if (!rehearsal) return [];
     const title = `${new Date(startedAtMs).toISOString().slice(0, 19)} rehearsal ${summarizeRehearsal(rehearsal)}`;
     return ['', oneLine(title), ...formatRehearsalDetails(rehearsal).map((line) => `  ${line}`)];
+  });
+  return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
+}
+
+/** Of the attempts at one version, only the newest is shown. A rehearsal's log is among its details. */
+function formatKeptLogs(runs: readonly RunRecord[]): string {
+  const versions = Map.groupBy(
+    runs.filter(({ log, rehearsal }) => log && !rehearsal),
+    ({ digest }) => digest,
+  );
+  const lines = [...versions.values()].flatMap(([run]) => {
+    if (!run?.log) return [];
+    const title = `${new Date(run.startedAtMs).toISOString().slice(0, 19)} ${run.operation} ${run.revision.slice(0, 7)}`;
+    return ['', title, ...formatKeptLog(run.log).map((line) => `  ${line}`)];
   });
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
 }

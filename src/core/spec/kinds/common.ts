@@ -56,11 +56,12 @@ export const Timezone = Type.String({
 
 export const Window = Type.Object(
   {
-    allow: Cron,
+    allow: Type.Optional(Cron),
+    deny: Type.Optional(Cron),
     duration: Duration,
     timezone: Type.Optional(Timezone),
   },
-  { ...strict, description: 'a window in which changes may be made' },
+  { ...strict, description: 'a window in which changes are made (`allow`) or frozen (`deny`)' },
 );
 
 export const Port = Type.String({

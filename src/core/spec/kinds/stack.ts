@@ -92,7 +92,8 @@ export const stackSettingFields = {
   timeout: Type.Optional(Duration),
   windows: Type.Optional(
     Type.Array(Window, {
-      description: "the windows in which changes may be deployed; without any, the controller's windows apply",
+      description:
+        'when changes may be deployed; `allow` windows replace those of the fleet and the controller, and `deny` windows add up',
     }),
   ),
 };

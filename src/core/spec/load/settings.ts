@@ -1,6 +1,7 @@
 // The settings that app stacks and plain Compose stacks share.
 
 import { createHash } from 'node:crypto';
+import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
 import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
@@ -74,7 +75,7 @@ export function resolveSettings(
     ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),
     ...(imageMode === 'notify' ? { onlyNotifiesOfImages: true as const } : {}),
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
-    windows: (setting('windows') ?? []).map(parseWindow),
+    windows: resolveWindows(doc, fleet),
     backup: doc?.backup ?? null,
     ...(doc?.databases && { databases: doc.databases }),
   };
@@ -88,8 +89,7 @@ export function checkSettings(
   jobs: readonly string[],
 ): Diagnostic[] {
   const diagnostics = runtime === 'swarm' ? checkSwarmSettings(doc, checked) : [];
-  for (const [index, window] of (doc.windows ?? []).entries())
-    diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
+  diagnostics.push(...checkWindows(doc.windows, (path) => checked.place(['windows', ...path])));
   diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place(['imageUpdates', 'schedule'])));
   if (doc.backup)
     diagnostics.push(
@@ -121,13 +121,46 @@ export function checkImageSchedule(schedule: string | undefined, place: Place): 
   ];
 }
 
-const parseWindow = (window: NonNullable<Stack['windows']>[number]) => ({
-  allow: window.allow,
-  durationMs: parseDuration(window.duration) ?? 0,
-  timezone: window.timezone ?? 'UTC',
+const parseWindow = ({
+  duration,
+  timezone = 'UTC',
+  ...start
+}: NonNullable<Stack['windows']>[number]): DeployWindow => ({
+  ...start,
+  durationMs: parseDuration(duration) ?? 0,
+  timezone,
 });
 
-export function checkTimezone(zone: string | undefined, place: Place): Diagnostic[] {
+/** A stack's empty list opts out of the fleet's `allow` windows, but not out of its freezes. */
+export function resolveWindows(doc: Pick<Stack, 'windows'> | null, fleet: Fleet | null): readonly DeployWindow[] {
+  const inherited = (fleet?.defaults?.windows ?? [])
+    .map(parseWindow)
+    .map((window): DeployWindow => (isFreeze(window) ? { ...window, isFleetWide: true } : window));
+  if (doc?.windows?.length === 0) return inherited.filter(isFreeze);
+  return selectWindows((doc?.windows ?? []).map(parseWindow), inherited);
+}
+
+export const checkWindows = (windows: Stack['windows'], locate: (path: Path) => Place): Diagnostic[] =>
+  (windows ?? []).flatMap((window, index): Diagnostic[] => {
+    const unknownZone = checkTimezone(window.timezone, locate([index, 'timezone']));
+    // An `allow` window of no length never opens, which leaves all deploys to `apply`.
+    const parsed = { ...parseWindow(window), ...(window.allow && { durationMs: 1 }) };
+    const problem = unknownZone.length > 0 ? null : validateWindow(parsed);
+    if (problem === null) return unknownZone;
+    const help = 'write a window such as `{ allow: "0 22 * * *", duration: 4h }`, or the same with `deny`';
+    return [
+      {
+        severity: 'error',
+        code: 'SPEC_INVALID',
+        summary: 'invalid deploy window',
+        detail: problem,
+        help,
+        place: locate([index]),
+      },
+    ];
+  });
+
+function checkTimezone(zone: string | undefined, place: Place): Diagnostic[] {
   if (zone === undefined) return [];
   try {
     new Intl.DateTimeFormat('en', { timeZone: zone });

@@ -17,7 +17,8 @@ import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
-import { deleteOutdatedRollback, finishImageRollback } from '../rollback.ts';
+import { finishImageRollback } from '../rollback.ts';
+import { endRollback } from '../rollback-end.ts';
 import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
@@ -99,7 +100,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
-      if (operation === 'update' || operation === 'scale') deleteOutdatedRollback(state, evaluated);
+      if (operation === 'update' || operation === 'scale') await endRollback(run.ctx, evaluated);
       recordSettled(run.deps, payload.stack, operation === 'heal');
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);

@@ -11,6 +11,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { formatHealthCheck } from '../../runtime/health-check-output.ts';
 import { confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
+import { sortByCause } from '../failure-log.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
 /** The converge step ends with an observation. Up to this age, it serves as the first sample. */
@@ -92,15 +93,17 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
 
 async function createHealthFault(
   run: DeployRun,
-  { stack, index }: EvaluatedStack,
+  evaluated: EvaluatedStack,
   problems: readonly HealthProblem[],
 ): Promise<Fault> {
+  const { stack, index } = evaluated;
+  const causes = sortByCause(evaluated, problems);
   // A halted update and a failed one-shot come first, because their codes limit the retries.
   const worst =
-    problems.find(({ code }) => code === 'UPDATE_ROLLED_BACK' || code === 'UPDATE_PAUSED') ??
-    problems.find(({ code }) => code === 'ONE_SHOT_FAILED') ??
-    problems.find(({ code }) => code !== 'SETTLE_TIMEOUT') ??
-    problems[0];
+    causes.find(({ code }) => code === 'UPDATE_ROLLED_BACK' || code === 'UPDATE_PAUSED') ??
+    causes.find(({ code }) => code === 'ONE_SHOT_FAILED') ??
+    causes.find(({ code }) => code !== 'SETTLE_TIMEOUT') ??
+    causes[0];
   if (!worst) return new Fault('SETTLE_TIMEOUT', 'the stack did not settle in time');
   const tail = await run.ctx.runtimeFor(stack).readLogTail(worst);
   const container = worst.containerId && index.observed.containers.find(({ id }) => id === worst.containerId);

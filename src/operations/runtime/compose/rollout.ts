@@ -10,7 +10,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { readDrain, retireContainers } from './retire.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
-import { waitUntilStable } from './wait.ts';
+import { createContainerFault, waitUntilStable } from './wait.ts';
 
 const CLEANUP_MS = 60_000;
 
@@ -80,11 +80,22 @@ class Rollout {
       for (const { id } of added) this.#known.add(id);
     } catch (error) {
       if (!removesOnFailure) throw error;
+      const failure = await this.#explain(error).catch(() => error);
       // If the cleanup fails too, the next diff finds the containers. The first error is the one to report.
       await this.#removeFailed(before).catch(() => {});
       // If the old containers are broken too, the cause may lie elsewhere, and further attempts disturb nobody.
-      throw before.every(isBroken) ? error : markStartFirst(error);
+      throw before.every(isBroken) ? failure : markStartFirst(failure);
     }
+  }
+
+  /** If Compose has created the container and then failed, its command or its `post_start` hook is at fault. */
+  async #explain(error: unknown): Promise<unknown> {
+    if (!(error instanceof Fault) || !['COMPOSE_FAILED', 'ENGINE_REFUSED'].includes(error.code)) return error;
+    // A known reason, such as a full disk, lies with the host.
+    if (error.data['reason'] !== undefined) return error;
+    const [container] = await this.#observeUnchecked();
+    if (!container) return error;
+    return createContainerFault(this.#run, 'SERVICE_CRASHED', container, `cannot start: ${error.message}`);
   }
 
   async #observeUnchecked(): Promise<readonly ObservedContainer[]> {

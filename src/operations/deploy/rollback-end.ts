@@ -1,0 +1,79 @@
+// What it means that a new version from git ends a rollback: which services come back as they were rolled back.
+import type { StackVersion } from '../../core/state/stack-version.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
+import type { OperationContext } from '../context.ts';
+import { isRejectedBy } from '../reconcile/effective-revision.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { findLastChange } from '../source/last-change.ts';
+
+/** A version that cannot be resolved is null. */
+export interface RollbackVersions {
+  readonly rejected: StackVersion | null;
+  readonly target: StackVersion | null;
+  readonly proposed: StackVersion | null;
+}
+
+/** Lists the services that were rolled back and would return unchanged. There are none if what failed has changed. */
+export function listReturningServices(
+  { cause }: RollbackRecord,
+  { rejected, target, proposed }: RollbackVersions,
+): readonly string[] {
+  if (!rejected || !proposed || (cause?.isHook && proposed.hooks !== rejected.hooks)) return [];
+  const rolledBack = [...rejected.services].filter(([name, digest]) => target?.services.get(name) !== digest);
+  const failed = rolledBack.filter(([name]) => name === cause?.service);
+  return (failed.length > 0 ? failed : rolledBack).flatMap(([name, digest]) =>
+    proposed.services.get(name) === digest ? name : [],
+  );
+}
+
+export const describeRollbackEnd = (returning: readonly string[]): string =>
+  returning.length > 0
+    ? `the version of ${returning.join(', ')} that was rolled back is deployed again`
+    : 'the stack follows git again';
+
+/** Returns the record that a deploy of this evaluation makes obsolete. */
+function findOutdatedRollback({ deps }: OperationContext, evaluated: EvaluatedStack): RollbackRecord | null {
+  const rollback = deps.state.stack.rollbacks.get(evaluated.name);
+  return rollback?.isHeld || evaluated.rolledBackFrom || isRejectedBy(rollback, evaluated) ? null : rollback;
+}
+
+/** Describes the end of the rollback that a deploy of this evaluation brings, or returns null if it ends none. */
+export async function findRollbackEnd(ctx: OperationContext, evaluated: EvaluatedStack): Promise<string | null> {
+  const { name, snapshot } = evaluated;
+  const rollback = findOutdatedRollback(ctx, evaluated);
+  if (!rollback || rollback.isImageOnly) return null;
+  const returning = listReturningServices(rollback, {
+    rejected: await ctx.versions.read(name, rollback.revision),
+    target: await ctx.versions.read(name, rollback.instead),
+    proposed: await ctx.versions.read(name, snapshot.revision.commit),
+  });
+  // The record outlasts a revert in git, after which the stack is Ready without a deploy.
+  const isOver = ctx.deps.store.conditions(name).find(({ type }) => type === 'Ready')?.status !== 'False';
+  return isOver && returning.length === 0 ? null : describeRollbackEnd(returning);
+}
+
+/**
+ * Call this when a new version from git is deployed. If git later returned to the rejected one, the record would take
+ * the stack back past this version.
+ */
+export async function endRollback(ctx: OperationContext, evaluated: EvaluatedStack): Promise<void> {
+  const { name: stack, snapshot } = evaluated;
+  const { rollbacks, resumedRollbacks } = ctx.deps.state.stack;
+  const rollback = findOutdatedRollback(ctx, evaluated);
+  if (!rollback) return;
+  const revision = snapshot.revision.commit;
+  const effect = await findRollbackEnd(ctx, evaluated);
+  const isByCommit = effect !== null && (await ctx.versions.compare(stack, rollback.revision, revision)) !== 'same';
+  const change = isByCommit ? await findLastChange(ctx, snapshot.fleet, stack, revision) : null;
+  // The operator may have asked for another rollback in the meantime.
+  if (rollbacks.get(stack)?.request?.atMs !== rollback.request?.atMs) return;
+  if (effect !== null) {
+    const cause = isByCommit ? `commit ${shortenRevision(change?.id ?? revision)}` : 'a change outside git';
+    const message = `${cause} ended the rollback: ${effect}`;
+    publishEvent(ctx.deps, { stack, level: 'info', reason: 'RollbackEnded', message, revision });
+  }
+  rollbacks.delete(stack);
+  resumedRollbacks.delete(stack);
+}

@@ -1,0 +1,87 @@
+// The holds that last until a commit changes their stack: that of a restore, and that of a moved stack's old name.
+// They protect data, so in doubt they stay.
+import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findLastChange } from '../source/last-change.ts';
+import { isRestoredHold } from './request-holds.ts';
+
+/** Each commit of a search costs a load of the fleet. */
+const MAX_SEARCHED_COMMITS = 100;
+
+const readAcceptedCommit = ({ state, source }: Dependencies): string | null =>
+  state.source.acceptedCommits.get(source.spec.name);
+
+export const findBoundHold = ({ store }: Dependencies, stack: string): Hold | undefined =>
+  store.holds(stack).find(({ whileDeclared }) => whileDeclared !== undefined);
+
+export const describeHoldEnd = (hold: Hold): string =>
+  isRestoredHold(hold)
+    ? 'the version in git replaces the restored one, and runs on the restored data'
+    : 'the stack was moved away, and starts again on its old data';
+
+/**
+ * If a stack was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does
+ * not deploy over the restored data.
+ */
+export function bindRestoreHolds(deps: Dependencies, { fleet, revision }: FleetSnapshot): void {
+  if (readAcceptedCommit(deps) !== revision.commit) return;
+  for (const [name, holds] of deps.store.allHolds()) {
+    const whileDeclared = fleet.stacks.get(name)?.sourceDigest;
+    const hold = holds.find(isRestoredHold);
+    if (whileDeclared === undefined || !hold || hold.whileDeclared !== undefined) continue;
+    const reason = `${hold.reason}; to deploy the version in git, commit a change to the stack or run \`windlass resume ${name}\``;
+    deps.store.putHold(name, { ...hold, reason, whileDeclared });
+  }
+}
+
+/** Returns the hold that the commit ends once it is accepted, or null. One that cannot be deployed ends none. */
+export async function findEndedHold(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+): Promise<Hold | null> {
+  const hold = findBoundHold(ctx.deps, stack);
+  if (!hold || !snapshot.fleet.stacks.has(stack)) return null;
+  const { commit } = snapshot.revision;
+  const held = await findHeldCommit(ctx, stack, hold, readAcceptedCommit(ctx.deps) ?? commit).catch(ignoreFault);
+  return held !== null && (await ctx.versions.compare(stack, held, commit)) === 'changed' ? hold : null;
+}
+
+/** Deletes the hold if the accepted commit ends it, so that reverting the commit does not bring it back. */
+export async function endBoundHold(ctx: OperationContext, stack: string, snapshot: FleetSnapshot): Promise<void> {
+  const { deps } = ctx;
+  const revision = snapshot.revision.commit;
+  const hold = await findEndedHold(ctx, stack, snapshot);
+  if (!hold) return;
+  const change = await findLastChange(ctx, snapshot.fleet, stack, revision);
+  // A revert or another restore may have come in the meantime.
+  if (readAcceptedCommit(deps) !== revision || findBoundHold(deps, stack)?.sinceMs !== hold.sinceMs) return;
+  const message = `commit ${shortenRevision(change?.id ?? revision)} ended the hold: ${describeHoldEnd(hold)}`;
+  publishEvent(deps, { stack, level: 'warning', reason: 'HoldEnded', message, revision });
+  deps.store.deleteHold(stack, hold.kind, hold.service);
+  deps.state.stack.heldCommits.delete(stack);
+}
+
+/** If no commit has the hold's source digest any more, as after a force push, the hold waits for the next change. */
+async function findHeldCommit(ctx: OperationContext, stack: string, hold: Hold, accepted: string): Promise<string> {
+  const { state, source } = ctx.deps;
+  const readCommit = (id: string | undefined) =>
+    id ? source.commit(id).catch(ignoreCodes('GIT_OBJECT_MISSING')) : null;
+  const stored = state.stack.heldCommits.get(stack);
+  if (stored?.sinceMs === hold.sinceMs && (await readCommit(stored.commit))) return stored.commit;
+  let found: string | undefined;
+  let candidate = await readCommit(accepted);
+  for (let count = 0; candidate && !found && count < MAX_SEARCHED_COMMITS; count++) {
+    const { fleet } = await ctx.versions.readFleet(candidate.id);
+    if (fleet.stacks.get(stack)?.sourceDigest === hold.whileDeclared) found = candidate.id;
+    else candidate = await readCommit(candidate.parents[0]);
+  }
+  const commit = found ?? accepted;
+  state.stack.heldCommits.put(stack, { sinceMs: hold.sinceMs, commit });
+  return commit;
+}
