@@ -60,7 +60,7 @@ import { traceContainers } from './stacks/trace.ts';
 import { readUpgradeTarget } from './stacks/upgrade-target.ts';
 import { measureUsage } from './stacks/usage.ts';
 import { validateFleet } from './stacks/validate.ts';
-import { waitForStack } from './stacks/wait.ts';
+import { waitForStacks } from './stacks/wait.ts';
 import { findController } from './system/controller-link.ts';
 import { runDoctor } from './system/doctor/doctor.ts';
 import { listLocks, unlockStack } from './system/locks.ts';
@@ -107,7 +107,7 @@ export class App {
       overview: expose(ctx, getOverview),
       services: expose(ctx, listStackServices),
       usage: expose(ctx, measureUsage),
-      wait: expose(ctx, waitForStack),
+      wait: expose(ctx, waitForStacks),
       history: expose(ctx, listRuns),
       events: expose(ctx, listEvents),
       followEvents: expose(ctx, followEvents),

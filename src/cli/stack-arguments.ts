@@ -19,7 +19,7 @@ export interface AddressSources {
 }
 
 const SCOPE_PREFIX = 'stack/';
-const SELECTS_COPIES = ['plan', 'apply', 'reconcile', 'vault set'];
+const SELECTS_COPIES = ['plan', 'apply', 'reconcile', 'wait', 'vault set'];
 
 export const takesStack = ({ usage }: Command): boolean => /^\[?STACK/.test(usage);
 

@@ -379,7 +379,10 @@ export class Controller {
     if (this.#nodes.isRecovering(stack)) return { kind: 'done' };
     const { deps, onTiming } = this.#scope;
     const startedAtMs = deps.clock.nowMs();
+    const { pendingRetries } = deps.state.controller;
+    const askedAtMs = pendingRetries.get(stack);
     const result = await this.#nodes.reconcile(stack, triggers);
+    if (askedAtMs !== null && pendingRetries.get(stack) === askedAtMs) pendingRetries.delete(stack);
     onTiming?.({ kind: 'reconcile', node: getNodeName(stack), durationMs: deps.clock.nowMs() - startedAtMs });
     const { snapshot } = this.#scope.revision;
     if (snapshot && this.#nodes.isStackReachable(stack)) await this.#backups.runIfDue(snapshot, stack);

@@ -62,6 +62,10 @@ export const FAULTS = {
   },
   IMAGE_MISSING: { retry: 'retry', help: 'push or load the image, or correct its name' },
   IMAGE_PULL_FAILED: { retry: 'retry', help: 'check the image name, the registry and the registry credentials' },
+  IMAGE_ROLLED_BACK: {
+    retry: 'manual',
+    help: 'push a fixed image, or run `windlass resume STACK` to try this one again',
+  },
   BUILD_FAILED: { retry: 'retry', help: 'see the build output above' },
   PORT_TAKEN: { retry: 'retry', help: 'free the port or publish another one' },
   NAME_TAKEN: { retry: 'retry', help: 'change or remove `container_name` in one of the services' },

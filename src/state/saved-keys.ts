@@ -10,6 +10,8 @@ export const listUnsavedKeys = ({ controller, source, archive, notify }: State):
     controller.heartbeat,
     controller.pendingTriggers,
     controller.acknowledgedTriggers,
+    controller.pendingRetries,
+    controller.deploySteps,
     controller.backupCopies,
     // A session that was ended after the backup must not come back.
     controller.sessions,

@@ -126,6 +126,8 @@ const KEYS = {
     clusters: 'cluster/',
     pendingTriggers: 'nudge/',
     acknowledgedTriggers: 'nudged/',
+    pendingRetries: 'retry-asked/',
+    deploySteps: 'deploy-steps',
     selfBackup: 'self-backup',
     variables: 'self-backup-variables',
     savedPaths: 'self-backup-paths',

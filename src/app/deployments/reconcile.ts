@@ -10,6 +10,7 @@ import { requireStack } from '../stacks/lookup.ts';
 import { waitForCondition } from '../stacks/wait.ts';
 import { triggerReconcile } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
+import { withImageCheck } from './check-images.ts';
 import { createPlan, type PlanView } from './plan.ts';
 import { updateBlockedStatuses } from './record-status.ts';
 
@@ -21,6 +22,9 @@ export interface ReconcileInput {
   /** Waits until the controller has made the stacks Ready at the newest commit. */
   readonly wait: boolean;
   readonly timeoutMs: number;
+  readonly failFast?: boolean;
+  /** Asks the registry for moved tags first. */
+  readonly checkImages?: boolean;
 }
 
 export type ReconcileNowResult =
@@ -30,6 +34,8 @@ export type ReconcileNowResult =
       readonly revision: string;
       readonly ready: readonly string[];
       readonly notReady: readonly string[];
+      /** Those of `notReady` that have failed. Absent if there are none. */
+      readonly failures?: readonly { readonly stack: string; readonly cause: string }[];
     }
   | { readonly by: 'this process'; readonly revision: string; readonly runs: readonly RunRecord[] };
 
@@ -50,9 +56,13 @@ export async function reconcileNow(
 ): Promise<Detailed<ReconcileNowResult, LocalReconcile | null>> {
   const { stacks = [], wait, timeoutMs } = input;
   for (const stack of stacks) await requireStack(ctx, stack);
-  for (const stack of stacks.length > 0 ? stacks : [''])
-    if (!(await triggerReconcile(ctx, stack, true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
-      return reconcileLocally(ctx, stacks, call);
+  const local = await withImageCheck(ctx, input, call, async () => {
+    for (const stack of stacks.length > 0 ? stacks : [''])
+      if (!(await triggerReconcile(ctx, stack, true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
+        return reconcileLocally(ctx, stacks, call);
+    return null;
+  });
+  if (local) return local;
   call.note('reconcile triggered on the controller');
   return { result: wait ? await waitUntilReady(ctx, input, call) : { by: 'controller', stacks }, details: null };
 }
@@ -65,18 +75,15 @@ export async function waitUntilReady(
   // Fail early: no stack can become Ready at a commit that was not accepted.
   const rejection = await checkTip(ctx);
   if (rejection) throw rejection;
-  const { clock } = ctx.deps;
   const snapshot = await fetchFleet(ctx);
   const revision = snapshot.revision.commit;
-  const deadlineMs = clock.nowMs() + input.timeoutMs;
-  const ready: string[] = [];
-  const notReady: string[] = [];
-  for (const stack of input.stacks?.length ? input.stacks : snapshot.fleet.stacks.keys()) {
-    const timeoutMs = Math.max(0, deadlineMs - clock.nowMs());
-    if (await waitForCondition(ctx, { stack, type: 'Ready', timeoutMs, revision }, call)) ready.push(stack);
-    else notReady.push(stack);
-  }
-  return { by: 'controller', revision, ready, notReady };
+  const { stacks: valid, broken } = snapshot.fleet;
+  const stacks = input.stacks?.length ? input.stacks : [...valid.keys(), ...(input.failFast ? broken.keys() : [])];
+  const results = await waitForCondition(ctx, { ...input, stacks, type: 'Ready', revision }, call);
+  const ready = results.flatMap(({ stack, outcome }) => (outcome === 'met' ? stack : []));
+  const notReady = results.flatMap(({ stack, outcome }) => (outcome === 'met' ? [] : stack));
+  const failures = results.flatMap(({ stack, cause }) => (cause === undefined ? [] : { stack, cause }));
+  return { by: 'controller', revision, ready, notReady, ...(failures.length > 0 && { failures }) };
 }
 
 async function reconcileLocally(

@@ -58,12 +58,14 @@ export async function connectServices(
       events: listEvents,
       followEvents: (input, call) =>
         followRemoteEvents(client, clock, { stack: input.stack, listRecent: () => listEvents(input) }, call),
-      async wait({ stack, type, timeoutMs, revision }, call) {
+      async wait({ stacks, type, timeoutMs, revision, failFast }, call) {
         // Reads never fetch, so `head` could be an older commit than the one just pushed.
         if (revision === 'head')
-          throw new UsageError('--revision head does not work with --server\n  help     give the ID of the commit');
-        const query = { for: type, timeoutMs, revision: revision ?? undefined };
-        return client.call({ method: 'GET', path: ['cli', ...below(stack, 'wait')], query }, call.stop, call.note);
+          throw new UsageError(
+            '--revision head does not work with --server\n  help     give the ID of the commit, or run `windlass reconcile STACK --wait`, which fetches first',
+          );
+        const query = { stack: stacks, for: type, timeoutMs, failFast, revision: revision ?? undefined };
+        return client.call({ method: 'GET', path: ['cli', 'wait'], query }, call.stop, call.note);
       },
       async logs({ stack, sinceMs, ...input }, { stop, note, onItem }) {
         const query = { ...input, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
@@ -118,12 +120,15 @@ export async function connectServices(
         const body = { to, digest: plan.digest };
         return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
       },
-      async reconcile({ stacks = [], wait, timeoutMs }, call) {
+      async reconcile({ stacks = [], wait, timeoutMs, failFast, checkImages }, call) {
+        // An older controller refuses parameters that it does not know.
+        const body = checkImages ? { checkImages } : {};
         for (const stack of stacks.length > 0 ? stacks : [undefined])
-          await client.call({ method: 'POST', path: below(stack, 'reconcile') }, call.stop);
+          await client.call({ method: 'POST', path: below(stack, 'reconcile'), body }, call.stop, call.note);
         call.note('reconcile triggered on the controller');
         if (!wait) return { result: { by: 'controller', stacks }, details: null };
-        const request = { method: 'GET', path: ['cli', 'ready'], query: { stack: stacks, timeoutMs } } as const;
+        const query = { stack: stacks, timeoutMs, ...body, ...(failFast && { failFast }) };
+        const request = { method: 'GET', path: ['cli', 'ready'], query } as const;
         return { result: await client.call(request, call.stop, call.note), details: null };
       },
     },

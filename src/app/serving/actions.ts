@@ -1,4 +1,5 @@
 // What an operator may do through the controller's API, and the record of it.
+
 import { Fault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -6,6 +7,7 @@ import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Call, StackInput } from '../call.ts';
+import { withImageCheck } from '../deployments/check-images.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { notifyController, triggerReconcile } from '../system/controller-link.ts';
@@ -37,12 +39,15 @@ export function recordAction({ deps }: OperationContext, { stack, action, actor,
 /** Unlike `reconcileNow`, this never deploys by itself, which would compete with a controller that starts or stops. */
 export async function triggerController(
   ctx: OperationContext,
-  { stacks }: { readonly stacks: readonly string[] },
-  { trigger }: Call,
+  input: { readonly stacks: readonly string[]; readonly checkImages?: boolean },
+  call: Call,
 ): Promise<{ readonly by: 'controller'; readonly stacks: readonly string[] }> {
-  for (const stack of stacks.length > 0 ? stacks : [''])
-    if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS, trigger)))
-      throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
+  const { stacks } = input;
+  await withImageCheck(ctx, input, call, async () => {
+    for (const stack of stacks.length > 0 ? stacks : [''])
+      if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS, call.trigger)))
+        throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
+  });
   return { by: 'controller', stacks };
 }
 

@@ -1,72 +1,80 @@
-// Waits until a condition of a stack is true.
+// Waits until a condition of some stacks is true, and reports what the controller does with them meanwhile.
 
-import { ignoreFault } from '../../core/fault.ts';
-import type { Condition, ConditionType } from '../../core/status/condition.ts';
+import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
-import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findLastChange } from '../../operations/source/last-change.ts';
-import type { Call, StackInput } from '../call.ts';
+import type { Call } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { findController } from '../system/controller-link.ts';
+import { followSteps } from '../system/deploy-steps.ts';
+import { AwaitedRevision } from './awaited-revision.ts';
 import { requireStack } from './lookup.ts';
-import { withLiveState } from './status.ts';
+import { type WaitGoal, WaitJudge, type WaitResult } from './wait-judge.ts';
 
+const POLL_MS = 100;
 /** How often `wait` reports what it is waiting for. */
 const WAIT_PROGRESS_MS = 10_000;
+const MAX_REPORTED_STACKS = 10;
 
-export interface WaitInput extends StackInput {
-  readonly type: ConditionType;
+export interface WaitInput extends WaitGoal {
+  readonly stacks: readonly string[];
   readonly timeoutMs: number;
-  /** A prefix of the commit at which the condition must be true, or null for any commit. */
-  readonly revision: string | null;
 }
 
-/** Like `waitForCondition`, but also accepts the revision `head`, and fails at once for an unknown stack. */
-export async function waitForStack(ctx: OperationContext, input: WaitInput, call: Call): Promise<Condition | null> {
-  await requireStack(ctx, input.stack);
-  if (!findController(ctx)) call.note('no controller is running on this state directory yet');
+/** Like `waitForCondition`, but also accepts the revision `head`, and fails for an unknown stack. */
+export async function waitForStacks(
+  ctx: OperationContext,
+  input: WaitInput,
+  call: Call,
+): Promise<readonly WaitResult[]> {
+  const { clock } = ctx.deps;
+  if (input.stacks.length === 0) throw new Fault('USAGE', 'name at least one stack to wait for');
+  if (input.failFast && input.type !== 'Ready')
+    throw new Fault('USAGE', `--fail-fast works only with the condition Ready, not ${input.type}`);
+  const deadlineMs = clock.nowMs() + input.timeoutMs;
   const revision = input.revision === 'head' ? (await fetchFleet(ctx)).revision.commit : input.revision;
-  return waitForCondition(ctx, { ...input, revision }, call);
+  for (const stack of input.stacks)
+    await requireStack(ctx, stack).catch(async (error: unknown) => {
+      // The awaited commit may be the one that adds the stack.
+      const awaited = revision === null ? null : new AwaitedRevision(ctx, revision);
+      if (!awaited || !(error instanceof Fault) || error.code !== 'NOT_FOUND') throw error;
+      if (!(await awaited.isFetched()))
+        call.note(`${stack} is unknown so far; waiting until the controller has fetched ${revision}`);
+      while (clock.nowMs() < deadlineMs && !(await awaited.isFetched())) await clock.sleep(10 * POLL_MS, call.stop);
+      await requireStack(ctx, stack);
+    });
+  if (!findController(ctx)) call.note('no controller is running on this state directory yet');
+  return waitForCondition(ctx, { ...input, revision, timeoutMs: deadlineMs - clock.nowMs() }, call);
 }
 
-/**
- * Waits until the condition is True, at `revision` if one is given. Returns null on timeout, or as soon as a stack
- * that should become Ready is Stalled at that revision.
- */
+/** Ends when each stack has met the goal or failed, at the timeout, or with `failFast` when the first one has failed. */
 export async function waitForCondition(
   ctx: OperationContext,
-  { stack, type, timeoutMs, revision }: WaitInput,
+  { stacks, timeoutMs, ...goal }: WaitInput,
   { stop, note }: Call,
-): Promise<Condition | null> {
-  const { store, clock } = ctx.deps;
+): Promise<readonly WaitResult[]> {
+  const { clock } = ctx.deps;
   let lastReportMs = clock.nowMs();
   const deadlineMs = clock.nowMs() + timeoutMs;
-  // `get` and `history` print the commit that is deployed, while a condition names the newest one, which may follow it.
-  let checked = '';
-  const isApplied = async (): Promise<boolean> => {
-    const applied = store.applied(stack);
-    if (!applied || revision === null || (type !== 'Ready' && type !== 'Healthy')) return false;
-    if ([applied.revision, applied.firstRevision].some((id) => id?.startsWith(revision))) return true;
-    if (checked === applied.revision) return false;
-    checked = applied.revision;
-    const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
-    return (await findLastChange(ctx, fleet, stack, applied.revision))?.id.startsWith(revision) ?? false;
-  };
-  for (;;) {
-    const conditions = withLiveState(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));
-    const matchesRevision = (condition: Condition): boolean =>
-      revision === null || condition.revision.startsWith(revision);
-    const found = conditions.find((condition) => condition.type === type);
-    if (found?.status === 'True' && (matchesRevision(found) || (await isApplied()))) return found;
-    // A stall needs the operator. Give up early only for a given revision, or the stall might be an older one.
-    const stalled = revision === null ? undefined : conditions.find((condition) => condition.type === 'Stalled');
-    if (type === 'Ready' && stalled?.status === 'True' && matchesRevision(stalled)) return null;
-    if (clock.nowMs() >= deadlineMs) return null;
-    if (clock.nowMs() - lastReportMs >= WAIT_PROGRESS_MS) {
-      lastReportMs = clock.nowMs();
-      note([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
+  const judge = new WaitJudge(ctx, goal);
+  const listNewSteps = followSteps(ctx.deps, stacks);
+  const results = new Map<string, WaitResult>();
+  for (let open = [...new Set(stacks)]; ; await clock.sleep(POLL_MS, stop)) {
+    const judged = await judge.judge(open);
+    for (const { stack, line } of listNewSteps()) note(`${stack}: ${line}`);
+    for (const result of judged) {
+      const { stack, outcome, condition } = result;
+      const isNew = results.has(stack) && results.get(stack)?.condition?.message !== condition?.message;
+      if (isNew && outcome === 'waiting' && condition?.status === 'False' && condition.message)
+        note(`${stack}: ${condition.message}`);
+      results.set(stack, result);
     }
-    await clock.sleep(100, stop);
+    const waiting = judged.filter(({ outcome }) => outcome === 'waiting');
+    const givesUp = goal.failFast && judged.some(({ outcome }) => outcome === 'failed');
+    if (waiting.length === 0 || givesUp || clock.nowMs() >= deadlineMs) return [...results.values()];
+    open = waiting.map(({ stack }) => stack);
+    if (clock.nowMs() - lastReportMs < WAIT_PROGRESS_MS) continue;
+    lastReportMs = clock.nowMs();
+    for (const { stack, condition } of waiting.slice(0, MAX_REPORTED_STACKS))
+      note([`still waiting for ${stack}`, condition?.reason, condition?.message].filter(Boolean).join(': '));
   }
 }

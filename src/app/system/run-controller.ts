@@ -1,4 +1,5 @@
 // Runs the controller in this process.
+
 import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
 import type { PassProblem } from '../../controller/pass-problems.ts';
@@ -7,10 +8,12 @@ import { Fault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
+import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
+import { createStepRecorder } from './deploy-steps.ts';
 import { reportTiming, runningControllers } from './running-controller.ts';
 import { getWebhookInbox } from './webhook-inbox.ts';
 
@@ -101,6 +104,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
   requireNoController(ctx);
   leaveBackupsToController(deps);
   void deps.vault?.keepAlive?.((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
+  const recordSteps = createStepRecorder(deps);
   return new Controller({
     deps,
     ...input,
@@ -108,10 +112,11 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
     log,
     onTiming: (timing) => reportTiming(ctx, timing),
     // Log the progress of hook steps, because they can take a long time.
-    progress: (stack) => ({
-      onNote: (_phase, _target, step, _slot, line) => {
-        if (step.endsWith('-hooks')) log({ level: 'info', stack, message: oneLine(deps.redact(line)) });
-      },
-    }),
+    progress: (stack) =>
+      multiplex(recordSteps(stack), {
+        onNote: (_phase, _target, step, _slot, line) => {
+          if (step.endsWith('-hooks')) log({ level: 'info', stack, message: oneLine(deps.redact(line)) });
+        },
+      }),
   });
 }

@@ -1,5 +1,6 @@
 // Queues the reconciles that other processes ask for.
 
+import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import { resetOneShotAttempts } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import type { ReconcileTrigger } from '../../state/records/reconcile-trigger.ts';
 import type { ActiveDeploys } from '../active-deploys.ts';
@@ -32,6 +33,9 @@ export async function watchTriggers(
       for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
         // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
         if (trigger.fetch) resetOneShotAttempts(deps, name);
+        // The status keeps a failure during its retry, and `wait` must not take it for the answer to this trigger.
+        if (hasUnresolvedFailure(deps.store.conditions(name)))
+          deps.state.controller.pendingRetries.put(name, trigger.atMs);
         deploys.supersedeIfRolledBack(name);
         queue.resetBackoff(name);
         queue.add(name, trigger.by ?? 'nudge');

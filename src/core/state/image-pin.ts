@@ -29,12 +29,16 @@ export interface ImageSelection {
   readonly unfollowed?: readonly string[];
 }
 
-/** An image that a scheduled check found in the registry. */
+/** An image that a check found in the registry. */
 export interface RegistryUpdate {
   readonly pin: ImagePin;
   /** The ID of the image that was deployed at the time. The finding is outdated once another one is. */
   readonly replaces: string;
+  /** The ID of the image that was being deployed at the time, which it replaces too. */
+  readonly follows?: string;
   readonly foundAtMs: number;
+  /** Set if `reconcile --check-images` asked for its deploy, which then needs no schedule. */
+  readonly isRequested?: true;
 }
 
 export function haveSameImages(a: ImagePins = {}, b: ImagePins = {}): boolean {

@@ -1,5 +1,5 @@
 // Lists the images that a registry check has found and that are not deployed yet. It reads only the stored state.
-import { formatImage } from '../../core/state/image-pin.ts';
+import { formatImage, type RegistryUpdate } from '../../core/state/image-pin.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export interface AvailableUpdate {
@@ -11,17 +11,40 @@ export interface AvailableUpdate {
   readonly foundAtMs: number;
 }
 
-/** Leaves out an image that was rolled back, as a deploy does. */
-export function listAvailableUpdates({ state, store }: Dependencies, stack: string): readonly AvailableUpdate[] {
-  const findings = Object.entries(state.stack.imageChecks.get(stack)?.updates ?? {});
+export interface Finding extends RegistryUpdate {
+  readonly service: string;
+  /** Whether the image was rolled back. */
+  readonly isRejected: boolean;
+}
+
+/** By service. What was found during the deploy of another image replaces that one once it is deployed. */
+export function readFindings(
+  { state, store }: Pick<Dependencies, 'state' | 'store'>,
+  stack: string,
+): readonly (readonly [string, RegistryUpdate])[] {
+  return Object.entries(state.stack.imageChecks.get(stack)?.updates ?? {}).map(([service, update]) => {
+    const { follows } = update;
+    const isNext = follows !== undefined && follows === store.applied(stack)?.images?.[service]?.id;
+    return [service, isNext ? { ...update, replaces: follows } : update];
+  });
+}
+
+export function listUndeployedFindings({ state, store }: Dependencies, stack: string): readonly Finding[] {
+  const findings = readFindings({ state, store }, stack);
   const applied = findings.length === 0 ? null : store.applied(stack);
   if (!applied) return [];
   const rejected = state.stack.rejectedImages.get(stack) ?? [];
-  return findings.flatMap(([service, { pin, replaces, foundAtMs }]) => {
+  return findings.flatMap(([service, update]) => {
     const deployed = applied.images?.[service];
     // A record without `images` is older than any finding.
-    const isCurrent = !applied.images || (deployed?.id === replaces && deployed.reference === pin.reference);
-    if (!isCurrent || rejected.includes(pin.id)) return [];
-    return [{ service, image: pin.reference, digest: formatImage(pin), foundAtMs }];
+    const isCurrent =
+      !applied.images || (deployed?.id === update.replaces && deployed.reference === update.pin.reference);
+    return isCurrent ? { ...update, service, isRejected: rejected.includes(update.pin.id) } : [];
   });
 }
+
+/** Leaves out an image that was rolled back, as a deploy does. */
+export const listAvailableUpdates = (deps: Dependencies, stack: string): readonly AvailableUpdate[] =>
+  listUndeployedFindings(deps, stack).flatMap(({ service, pin, foundAtMs, isRejected }) =>
+    isRejected ? [] : { service, image: pin.reference, digest: formatImage(pin), foundAtMs },
+  );

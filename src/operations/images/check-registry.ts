@@ -1,4 +1,4 @@
-// Checks the registry for moved tags on a stack's schedule. It only stores what it finds; a normal deploy does the rest.
+// Checks the registry for moved tags on a stack's schedule or on request. It only stores what it finds; a normal deploy does the rest.
 
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
@@ -25,6 +25,8 @@ export interface ImageCheckResult {
   /** The deployed images that their registry lacks, unless the previous check found that too. */
   readonly newUnfollowed: readonly ImagePin[];
   readonly hasRecovered: boolean;
+  /** The first error of this check, whether it is new or not. */
+  readonly failure?: Fault | undefined;
 }
 
 /** The first check is due at the first scheduled time after the schedule was seen. */
@@ -33,7 +35,8 @@ export function isImageCheckDue({ deps }: OperationContext, { name, imageSchedul
   const last = checks.get(name);
   const nowMs = deps.clock.nowMs();
   if (!imageSchedule || !deps.store.applied(name)) {
-    if (last) checks.delete(name);
+    const isRequested = Object.values(last?.updates ?? {}).some((update) => update.isRequested);
+    if (last && (!isRequested || last.failing.length > 0)) checks.delete(name);
     return false;
   }
   if (!last) checks.put(name, { checkedAtMs: nowMs, updates: {}, failing: [] });
@@ -53,15 +56,18 @@ const followsRegistry = (service: DesiredService, { digest }: ImagePin): boolean
 /** `digests` holds the registry's responses by node and image, so that stacks with the same image cause one request. */
 export async function checkRegistry(
   parent: OperationContext,
-  stack: string,
+  declared: Pick<LoadedStack, 'name' | 'imageSchedule' | 'onlyNotifiesOfImages'>,
   digests: Map<string, Promise<string>>,
   signal: AbortSignal,
+  { isRequested = false }: { readonly isRequested?: boolean } = {},
 ): Promise<ImageCheckResult> {
+  const stack = declared.name;
   const ctx = parent.forStack(stack);
   const { store, state, clock } = ctx.deps;
   const applied = store.applied(stack);
   const isSwarm = applied?.runtime === 'swarm';
   const last = state.stack.imageChecks.get(stack);
+  const begun = store.attempt(stack)?.imageUpdates;
   const deployed = applied ? readAppliedImages(applied, await ctx.observer.observeFor(applied)) : {};
   const updates: Record<string, RegistryUpdate> = {};
   const found: { from: ImagePin; to: ImagePin }[] = [];
@@ -92,7 +98,12 @@ export async function checkRegistry(
       // The digest of a multi-platform image also changes when only another platform was rebuilt.
       if (pin.id === current.id) continue;
       const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
-      updates[service.name] = isKnown ? earlier : { pin, replaces: current.id, foundAtMs: clock.nowMs() };
+      const follows = begun?.[service.name]?.id;
+      updates[service.name] = {
+        ...(isKnown ? earlier : { pin, replaces: current.id, foundAtMs: clock.nowMs() }),
+        ...(follows !== undefined && follows !== pin.id && { follows }),
+        ...(isRequested && !declared.onlyNotifiesOfImages && { isRequested }),
+      };
       const isRejected = state.stack.rejectedImages.get(stack)?.includes(pin.id);
       if (!isKnown && !isRejected && !found.some(({ to }) => to.id === pin.id)) found.push({ from: current, to: pin });
     } catch (error) {
@@ -103,6 +114,12 @@ export async function checkRegistry(
       if (earlier) updates[service.name] = earlier;
     }
   }
+  // A check that was requested meanwhile has the newer answer.
+  if (!isRequested && state.stack.imageChecks.get(stack)?.checkedAtMs !== last?.checkedAtMs)
+    return { found: [], newFailures: new Map(), newUnfollowed: [], hasRecovered: false };
+  const [failure] = failures.values();
+  // Without a schedule, no later check would end the alert. Whoever asked gets the error.
+  if (!declared.imageSchedule) failures.clear();
   state.stack.imageChecks.put(stack, {
     checkedAtMs: clock.nowMs(),
     updates,
@@ -114,9 +131,10 @@ export async function checkRegistry(
   });
   const wasFailing = last?.failing ?? [];
   return {
+    failure,
     found,
     newFailures: new Map([...failures].filter(([image]) => !wasFailing.includes(image))),
-    newUnfollowed: [...unfollowed.values()].filter(({ id }) => !last?.unfollowed?.includes(id)),
+    newUnfollowed: [...unfollowed.values()].filter(({ id }) => isRequested || !last?.unfollowed?.includes(id)),
     hasRecovered: wasFailing.length > 0 && failures.size === 0,
   };
 }

@@ -11,6 +11,7 @@ import { listUnpinnedServices, selectSwarmImages } from '../../core/swarm/images
 import type { Dependencies } from '../dependencies.ts';
 import type { EngineObserver } from '../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { readFindings } from './available-updates.ts';
 
 const MAX_REJECTED_IMAGES = 100;
 
@@ -22,6 +23,9 @@ export function selectStackImages(
   options: ImageOptions,
 ): ImageSelection {
   const takesFindings = stack.imageSchedule && (!stack.onlyNotifiesOfImages || options.updates === 'manual');
+  const findings = readFindings({ store, state }, stack.name).filter(
+    ([, { isRequested }]) => takesFindings || isRequested,
+  );
   const input: ImageInput = {
     ...options,
     desired,
@@ -29,7 +33,7 @@ export function selectStackImages(
     applied: store.applied(stack.name),
     installing: state.stack.installing.get(stack.name),
     attempt: store.attempt(stack.name),
-    registry: (takesFindings && state.stack.imageChecks.get(stack.name)?.updates) || {},
+    registry: Object.fromEntries(findings),
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],
   };
   if (!desired.swarm) return selectImages(input);

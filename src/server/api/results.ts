@@ -19,6 +19,7 @@ import type { ContainerLogLine } from '../../app/stacks/logs.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import type { Permission } from '../../core/sign-in/permission.ts';
+import type { Condition } from '../../core/status/condition.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { ErrorBody } from '../errors.ts';
 
@@ -83,7 +84,8 @@ export interface ApiResults {
   cliShowBackup: { readonly result: ArchiveDescription; readonly details: ArchiveDetailsJson };
   cliGetReceipt: ResultOf<App['requests']['receipt']>;
   cliGetDeniedTip: ResultOf<App['trust']['checkTip']>;
-  cliWait: ResultOf<App['stacks']['wait']>;
+  cliWait: Condition | null;
+  cliWaitForStacks: ResultOf<App['stacks']['wait']>;
   cliWaitUntilReady: ReconcileNowResult;
   cliBackUp: ResultOf<App['backups']['create']>;
 }

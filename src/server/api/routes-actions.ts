@@ -1,9 +1,13 @@
 // The routes that change something, and the plan that one of them needs. None of them removes or replaces data.
 import { MAX_SUSPEND_REASON_LENGTH, parseSuspendUntil } from '../../core/state/suspension.ts';
-import { required, text, textList } from './parameters.ts';
+import { flag, required, text, textList } from './parameters.ts';
 import { defineRoute, type Route } from './route.ts';
 
 const to = text('A commit that was deployed on this stack before. By default, the previous revision.', 64);
+
+const checkImages = flag('First ask the registry whether tags have moved, and deploy the new images.');
+const nameReconcile = (body: { readonly checkImages: boolean }): string =>
+  body.checkImages ? 'reconcile with a check of the images' : 'reconcile';
 
 export const ACTION_ROUTES: readonly Route[] = [
   defineRoute({
@@ -12,8 +16,9 @@ export const ACTION_ROUTES: readonly Route[] = [
     path: '/reconcile',
     role: 'reconciler',
     summary: 'Fetch the source and reconcile every stack, like `windlass reconcile --all`',
-    action: 'reconcile',
-    handle: ({ app, call }) => app.serving.triggerController({ stacks: [] }, call),
+    body: { checkImages },
+    action: nameReconcile,
+    handle: ({ app, body, call }) => app.serving.triggerController({ stacks: [], ...body }, call),
   }),
   defineRoute({
     id: 'reconcileStack',
@@ -22,8 +27,9 @@ export const ACTION_ROUTES: readonly Route[] = [
     role: 'reconciler',
     summary: 'Fetch the source and reconcile one stack, like `windlass reconcile STACK`',
     address: { alsoIn: 'git', selectsCopies: true },
-    action: 'reconcile',
-    handle: ({ app, stacks, call }) => app.serving.triggerController({ stacks }, call),
+    body: { checkImages },
+    action: nameReconcile,
+    handle: ({ app, stacks, body, call }) => app.serving.triggerController({ stacks, ...body }, call),
   }),
   defineRoute({
     id: 'suspendStack',

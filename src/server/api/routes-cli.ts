@@ -1,7 +1,7 @@
 // The routes that only `windlass --server` needs: what its text output shows beyond the JSON, and long waits.
 import { encodeArchiveDetails, encodeDiffDetails, encodePlanDetails } from '../../app/remote/details.ts';
 import { CONDITION_TYPES } from '../../core/status/condition.ts';
-import { flag, integer, oneOf, text, textList } from './parameters.ts';
+import { flag, integer, oneOf, required, text, textList } from './parameters.ts';
 import { defineRoute, type Route } from './route.ts';
 
 const MAX_WAIT_MS = 24 * 3_600_000;
@@ -9,6 +9,12 @@ const MAX_WAIT_MS = 24 * 3_600_000;
 const stackIds = textList('The IDs of the stacks. By default, all stacks.', 1_000);
 const store = text('Read this replica instead of the main store.');
 const timeoutMs = integer('How long to wait.', { min: 0, max: MAX_WAIT_MS, byDefault: 0 });
+const failFast = flag('End at the first failure instead of waiting for retries.');
+const WAIT_QUERY = {
+  for: oneOf('The condition. By default, Ready.', CONDITION_TYPES),
+  revision: text('Require the condition at a commit that starts with this.', 40),
+  timeoutMs,
+};
 const PROGRESS = { reportsProgress: true, messages: ['note', 'result', 'error'] } as const;
 
 export const CLI_ROUTES: readonly Route[] = [
@@ -84,25 +90,38 @@ export const CLI_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/cli/stacks/{id}/wait',
     summary: 'Wait until a condition is true, like `windlass wait`. The result is null if it is not',
-    query: {
-      for: oneOf('The condition. By default, Ready.', CONDITION_TYPES),
-      revision: text('Require the condition at a commit that starts with this.', 40),
-      timeoutMs,
-    },
+    query: WAIT_QUERY,
     ...PROGRESS,
-    handle: ({ app, stack, query: { for: type = 'Ready', revision = null, timeoutMs }, call }) =>
-      app.stacks.wait({ stack, type, revision, timeoutMs }, call),
+    async handle({ app, stacks, query: { for: type = 'Ready', revision = null, timeoutMs }, call }) {
+      const [result] = await app.stacks.wait({ stacks, type, revision, timeoutMs }, call);
+      return result?.outcome === 'met' ? result.condition : null;
+    },
+  }),
+  defineRoute({
+    id: 'cliWaitForStacks',
+    method: 'GET',
+    path: '/cli/wait',
+    summary: 'Wait until a condition of several stacks is true, and give the outcome for each',
+    query: { stack: required(textList('The IDs of the stacks.', 1_000)), ...WAIT_QUERY, failFast },
+    ...PROGRESS,
+    handle: ({ app, query: { stack: stacks, for: type = 'Ready', revision = null, ...options }, call }) =>
+      app.stacks.wait({ stacks, type, revision, ...options }, call),
   }),
   defineRoute({
     id: 'cliWaitUntilReady',
     method: 'GET',
     path: '/cli/ready',
     summary: 'Wait until the stacks are Ready at the last fetched commit, like `windlass reconcile --wait`',
-    query: { stack: stackIds, timeoutMs },
+    query: {
+      stack: stackIds,
+      timeoutMs,
+      failFast,
+      checkImages: flag('Fail if an image that the last check found is rolled back.'),
+    },
     ...PROGRESS,
-    async handle({ app, query: { stack: stacks, timeoutMs }, call }) {
+    async handle({ app, query: { stack: stacks, ...options }, call }) {
       for (const stack of stacks) await app.serving.requireStack(stack);
-      return app.serving.waitUntilReady({ stacks, timeoutMs }, call);
+      return app.serving.waitUntilReady({ stacks, ...options }, call);
     },
   }),
   defineRoute({

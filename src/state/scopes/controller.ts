@@ -1,6 +1,8 @@
 // The values that belong to the controller and its state directory as a whole.
+
 import type { StoredSession } from '../../core/sign-in/session.ts';
 import type { StateStore } from '../../ports/store.ts';
+import type { DeployStep } from '../records/deploy-steps.ts';
 import type { EngineRecord } from '../records/engine.ts';
 import type { Pin } from '../records/files.ts';
 import type { ReconcileTrigger } from '../records/reconcile-trigger.ts';
@@ -29,6 +31,10 @@ export function defineControllerScope(store: StateStore) {
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */
     acknowledgedTriggers: new Repository<Pick<ReconcileTrigger, 'id' | 'atMs'>>(store, 'nudged/'),
+    /** By stack, when someone asked a failing stack to try again. It is deleted once that reconcile has ended. */
+    pendingRetries: new Repository<number>(store, 'retry-asked/'),
+    /** The newest ones of all stacks, oldest first. */
+    deploySteps: new SingleValue<readonly DeployStep[]>(store, 'deploy-steps'),
 
     selfBackup: new SingleValue<SelfBackupRecord>(store, 'self-backup'),
     /** The environment variables that the controller runs with, encrypted with its age key. */

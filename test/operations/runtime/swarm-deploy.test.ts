@@ -217,7 +217,12 @@ it('pins the digest, keeps it when the tag moves, and takes what a registry chec
   shop.swarm.removeService('shop_web');
   await deploy({ web: { ...web, environment: { A: '1' } } }, settings);
   expect(shop.readContainer('web').Image).toBe(first);
-  await checkRegistry(shop.sim.ctx, 'shop', new Map(), new AbortController().signal);
+  await checkRegistry(
+    shop.sim.ctx,
+    { name: 'shop', imageSchedule: '0 4 * * *' },
+    new Map(),
+    new AbortController().signal,
+  );
   expect((await shop.evaluate()).images.unfollowed).toEqual([]);
   expect(await shop.listChanges()).toEqual(['update web image-moved']);
   expect(await shop.apply()).toBeUndefined();

@@ -104,6 +104,7 @@ it('guards, documents and redacts every route', async () => {
   const [lastHook] = sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? [];
   const samples: Readonly<Record<string, string>> = {
     id: 'shop',
+    stack: 'shop',
     name: REQUEST,
     archive,
     run: `${lastHook?.phase}-${lastHook?.startedAtMs}`,

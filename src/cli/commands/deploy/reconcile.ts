@@ -5,6 +5,7 @@ import { Fault } from '../../../core/fault.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, durationFlag } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
+import { FAIL_FAST_FLAG, formatFailure } from '../../fail-fast.ts';
 import type { Io } from '../../io.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
@@ -15,22 +16,35 @@ export const command: Command = {
   summary: 'fetch the source and reconcile now',
   details:
     'Triggers the running controller, which also evaluates requests. Without a controller, reconciles once in this process, which neither prunes stacks nor executes requests. Deploy windows apply either way; `windlass apply` overrides them.',
-  usage: 'STACK | --all',
+  usage: 'STACK… | --all',
   example: 'windlass reconcile shop --wait',
-  arity: [0, 1],
+  arity: [0, Number.POSITIVE_INFINITY],
   remote: true,
   localFlags: ['verbose'],
   drains: true,
   flags: {
     all: { type: 'boolean', help: 'reconcile every stack' },
+    'check-images': {
+      type: 'boolean',
+      help: 'first ask the registry whether tags have moved, and deploy the new images',
+    },
     wait: { type: 'boolean', help: 'wait until the stacks are Ready at the latest commit' },
+    'fail-fast': FAIL_FAST_FLAG,
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
     verbose: VERBOSE_FLAG,
   },
   async run({ io, json, flags, args: stacks, openServices, call }) {
     if (stacks.length === 0 && !flags['all']) throw new UsageError('specify a stack or --all');
     if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
-    const input = { stacks, wait: flags['wait'] === true, timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000) };
+    const failFast = flags['fail-fast'] === true;
+    if (failFast && !flags['wait']) throw new UsageError('--fail-fast has no effect without --wait');
+    const input = {
+      stacks,
+      failFast,
+      checkImages: flags['check-images'] === true,
+      wait: flags['wait'] === true,
+      timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000),
+    };
     const app = await openServices('state');
     const { result, details } = await app.deployments.reconcile(input, {
       ...call,
@@ -47,7 +61,14 @@ export const command: Command = {
     }
     if (!('ready' in result)) return EXIT.done;
     if (!json) for (const name of result.ready) io.print(`${name}: Ready`);
-    for (const name of result.notReady) io.log(`${name} is not Ready; run \`windlass get ${name}\` for the reason`);
+    for (const name of result.notReady) {
+      const cause = result.failures?.find(({ stack }) => stack === name)?.cause;
+      io.log(
+        cause === undefined
+          ? `${name} is not Ready; run \`windlass get ${name}\` for the reason`
+          : formatFailure(name, cause),
+      );
+    }
     return result.notReady.length > 0 ? EXIT.failed : EXIT.done;
   },
 };

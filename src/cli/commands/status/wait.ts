@@ -1,17 +1,20 @@
-// `windlass wait`: blocks until a condition of a stack is true.
+// `windlass wait`: blocks until a condition of some stacks is true.
+
 import { CONDITION_TYPES } from '../../../core/status/condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, durationFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { FAIL_FAST_FLAG, formatFailure } from '../../fail-fast.ts';
 import { formatStatus } from '../../views/status.ts';
 
 export const command: Command = {
   path: ['wait'],
-  summary: 'wait until a condition of a stack is true',
-  details: 'Exits with 1 on timeout.',
-  usage: 'STACK',
-  example: 'windlass wait shop --for Ready --timeout 2m',
-  arity: [1, 1],
+  summary: 'wait until a condition of stacks is true',
+  details:
+    'Prints the steps of their deploys meanwhile. Exits with 1 on timeout, or if a stack stalls at the given commit.',
+  usage: 'STACK…',
+  example: 'windlass wait shop-staging shop --revision head --fail-fast',
+  arity: [1, Number.POSITIVE_INFINITY],
   remote: true,
   flags: {
     for: { type: 'string', value: 'CONDITION', help: `one of ${CONDITION_TYPES.join(', ')}; default Ready` },
@@ -21,6 +24,7 @@ export const command: Command = {
       value: 'COMMIT',
       help: 'require the condition at this commit; `head` is the latest commit',
     },
+    'fail-fast': FAIL_FAST_FLAG,
   },
   async run({ io, json, flags, args, openServices, call }) {
     const input = textFlag(flags, 'for') ?? 'Ready';
@@ -30,18 +34,26 @@ export const command: Command = {
     if (revisionFlag !== undefined && !/^(head|[0-9a-f]{4,40})$/.test(revisionFlag))
       throw new UsageError(`--revision takes a commit id or \`head\`, not ${revisionFlag}`);
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
-    const stack = args[0] ?? '';
+    const failFast = flags['fail-fast'] === true;
     const app = await openServices('state');
-    const condition = await app.stacks.wait({ stack, type, timeoutMs, revision: revisionFlag ?? null }, call);
-    if (condition) {
-      if (json) io.json(condition);
-      else io.print(`${stack}: ${type} ${condition.reason}`);
-      return EXIT.done;
+    const results = await app.stacks.wait(
+      { stacks: args, type, timeoutMs, revision: revisionFlag ?? null, failFast },
+      call,
+    );
+    if (json) io.json(args.length === 1 ? results[0]?.condition : results);
+    else
+      for (const { stack, outcome, condition } of results)
+        if (outcome === 'met') io.print(`${stack}: ${type} ${condition?.reason}`);
+    const endedEarly = failFast && results.some(({ outcome }) => outcome === 'failed');
+    const unmet = results.filter(({ outcome }) => outcome !== 'met');
+    for (const { stack, cause } of unmet) {
+      if (endedEarly) io.log(cause === undefined ? `${stack} is not Ready yet` : formatFailure(stack, cause));
+      else {
+        const status = await app.stacks.get({ stack });
+        io.log(`${stack} is not ${type}${cause === undefined ? '' : `: ${cause}`}`);
+        io.log(formatStatus(io.stderrPainter, status, app.system.nowMs()));
+      }
     }
-    const status = await app.stacks.get({ stack });
-    if (json) io.json(status.conditions.find((candidate) => candidate.type === type) ?? null);
-    io.log(`${stack} is not ${type}`);
-    io.log(formatStatus(io.stderrPainter, status, app.system.nowMs()));
-    return EXIT.failed;
+    return unmet.length > 0 ? EXIT.failed : EXIT.done;
   },
 };

@@ -1,0 +1,84 @@
+// Relates the commit that someone waits for to the commits that the controller reports on, which may be later ones.
+import { type Fault, ignoreFault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
+import { isRejectionReason } from '../../core/status/rejection.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { checkRevision } from '../../operations/source/check-revision.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { findLastChange } from '../../operations/source/last-change.ts';
+
+/** How far back an abbreviated ID is searched. */
+const MAX_SEARCHED_COMMITS = 200;
+
+/** `same`: the awaited commit, or a later one that left the stack alone. `replaced`: a later one that changed it. */
+export type Relation = 'same' | 'replaced' | 'unknown';
+
+export class AwaitedRevision {
+  readonly #ctx: OperationContext;
+  readonly #prefix: string;
+  readonly #answers = new Map<string, Promise<unknown>>();
+
+  constructor(ctx: OperationContext, prefix: string) {
+    this.#ctx = ctx;
+    this.#prefix = prefix;
+  }
+
+  async relate(stack: string, commit: string): Promise<Relation> {
+    if (commit.startsWith(this.#prefix)) return 'same';
+    const awaited = await this.#findIn(commit);
+    const change =
+      awaited &&
+      (await this.#askOnce(`compare ${stack} ${commit}`, () => this.#ctx.versions.compare(stack, awaited, commit)));
+    return change === 'same' ? 'same' : change === 'changed' || change === 'broken' ? 'replaced' : 'unknown';
+  }
+
+  /** `get` and `history` print the commit that is deployed, while a condition names the newest one, which may follow it. */
+  async isApplied(stack: string): Promise<boolean> {
+    const ctx = this.#ctx;
+    const applied = ctx.deps.store.applied(stack);
+    if (!applied) return false;
+    if ([applied.revision, applied.firstRevision].some((id) => id?.startsWith(this.#prefix))) return true;
+    const change = await this.#askOnce(`change ${stack} ${applied.revision}`, async () =>
+      findLastChange(ctx, (await readCurrentFleet(ctx))?.fleet, stack, applied.revision),
+    );
+    return change?.id.startsWith(this.#prefix) ?? false;
+  }
+
+  async isFetched(): Promise<boolean> {
+    return (await this.#findIn(await this.#ctx.deps.source.tip())) !== null;
+  }
+
+  /** Returns why the controller refuses the branch, if that keeps the commit from being deployed. */
+  async findRejection(): Promise<Fault | null> {
+    const { store, state, source } = this.#ctx.deps;
+    if (!store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason))) return null;
+    const tip = await source.tip();
+    const accepted = state.source.acceptedCommits.get(source.spec.name);
+    if (tip === null || !(await this.#findIn(tip)) || (await this.#findIn(accepted))) return null;
+    // The fleet's condition may still describe the tip before this one.
+    return this.#askOnce(`check ${tip}`, () => checkRevision(this.#ctx, tip));
+  }
+
+  /** Returns the full ID of the awaited commit if `tip` is that commit or descends from it. */
+  async #findIn(tip: string | null): Promise<string | null> {
+    const { source } = this.#ctx.deps;
+    const prefix = this.#prefix;
+    if (!tip) return null;
+    return this.#askOnce(`find ${tip}`, async () => {
+      if (prefix.length === tip.length) return (await source.descends(tip, prefix)) ? prefix : null;
+      const commits = new Set([tip]);
+      for (const commit of commits) {
+        if (commit.startsWith(prefix)) return commit;
+        if (commits.size < MAX_SEARCHED_COMMITS)
+          for (const parent of (await source.commit(commit)).parents) commits.add(parent);
+      }
+      return null;
+    });
+  }
+
+  /** A wait asks ten times a second. If git cannot answer, the result is null, which decides nothing. */
+  #askOnce<Answer>(key: string, ask: () => Promise<Answer>): Promise<Answer | null> {
+    if (!this.#answers.has(key)) this.#answers.set(key, ask().catch(ignoreFault));
+    return this.#answers.get(key) as Promise<Answer | null>;
+  }
+}

@@ -1,0 +1,145 @@
+// Decides from the stored state whether the wait for a stack is over, and why it has failed.
+import { ignoreFault } from '../../core/fault.ts';
+import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import type { Condition, ConditionType } from '../../core/status/condition.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
+import { isFailure } from '../../core/status/status-events.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import { listUndeployedFindings } from '../../operations/images/available-updates.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { listLiveRuns } from '../../state/live-runs.ts';
+import { findController } from '../system/controller-link.ts';
+import { AwaitedRevision, type Relation } from './awaited-revision.ts';
+import { withLiveState } from './status.ts';
+
+export interface WaitGoal {
+  readonly type: ConditionType;
+  /** A prefix of the commit at which the condition must be true, or null for any commit. */
+  readonly revision: string | null;
+  /** Gives up at the first failure, although the controller may retry it. */
+  readonly failFast?: boolean;
+  /** Set if the caller has just had the registry checked, so that a new image which was rolled back is its failure. */
+  readonly checkImages?: boolean;
+}
+
+export interface WaitResult {
+  readonly stack: string;
+  /** `waiting` remains after a timeout, or if the failure of another stack has ended the wait. */
+  readonly outcome: 'met' | 'failed' | 'waiting';
+  readonly condition: Condition | null;
+  /** Why it has failed. */
+  readonly cause?: string;
+}
+
+const findCondition = (conditions: readonly Condition[], wanted: ConditionType): Condition | undefined =>
+  conditions.find(({ type }) => type === wanted);
+
+export class WaitJudge {
+  readonly #ctx: OperationContext;
+  readonly #goal: WaitGoal;
+  readonly #revision: AwaitedRevision | null;
+  readonly #awaitingImages = new Set<string>();
+  #declared: { readonly commit: string; readonly fleet: LoadedFleet | undefined } | undefined;
+
+  constructor(ctx: OperationContext, goal: WaitGoal) {
+    this.#ctx = ctx;
+    this.#goal = goal;
+    this.#revision = goal.revision === null ? null : new AwaitedRevision(ctx, goal.revision);
+  }
+
+  async judge(stacks: readonly string[]): Promise<readonly WaitResult[]> {
+    const ctx = this.#ctx;
+    const unrestored = findUnrestoredReplicas(ctx);
+    const results: WaitResult[] = [];
+    for (const stack of stacks)
+      results.push(
+        await this.#judgeStack(stack, withLiveState(ctx, stack, ctx.deps.store.conditions(stack), unrestored)),
+      );
+    return results;
+  }
+
+  async #judgeStack(stack: string, conditions: readonly Condition[]): Promise<WaitResult> {
+    const { type, failFast, checkImages } = this.#goal;
+    const { deps } = this.#ctx;
+    const condition = findCondition(conditions, type) ?? null;
+    // A moved tag has no commit, and its stack is Ready both before the update and after its rollback.
+    const images = type === 'Ready' ? listUndeployedFindings(deps, stack).filter(({ isRequested }) => isRequested) : [];
+    const awaitsImage = images.some(({ isRejected }) => !isRejected);
+    if (awaitsImage || checkImages) this.#awaitingImages.add(stack);
+    const rejected = this.#awaitingImages.has(stack) ? images.find(({ isRejected }) => isRejected) : undefined;
+    if (rejected) {
+      const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
+      const reason = run && run.endedAtMs >= rejected.foundAtMs ? `: ${run.message}` : '';
+      return {
+        stack,
+        outcome: 'failed',
+        condition,
+        cause: `the new image of ${rejected.pin.reference} is rolled back${reason}`,
+      };
+    }
+    if (condition?.status === 'True' && !awaitsImage && (await this.#isAtRevision(stack, condition)))
+      return { stack, outcome: 'met', condition };
+    const cause = failFast ? await this.#findFailure(stack, conditions) : await this.#findStall(stack, conditions);
+    return cause === null ? { stack, outcome: 'waiting', condition } : { stack, outcome: 'failed', condition, cause };
+  }
+
+  async #relate(stack: string, { revision }: Condition): Promise<Relation> {
+    return this.#revision?.relate(stack, revision) ?? 'same';
+  }
+
+  async #isAtRevision(stack: string, condition: Condition): Promise<boolean> {
+    if ((await this.#relate(stack, condition)) === 'same') return true;
+    return (
+      (condition.type === 'Ready' || condition.type === 'Healthy') && (await this.#revision?.isApplied(stack)) === true
+    );
+  }
+
+  /** A stall needs the operator. It counts only for a given revision, or it might be an older one. */
+  async #findStall(stack: string, conditions: readonly Condition[]): Promise<string | null> {
+    const stalled = findCondition(conditions, 'Stalled');
+    if (this.#goal.type !== 'Ready' || !this.#revision || stalled?.status !== 'True' || this.#isRetryPending(stack))
+      return null;
+    return (await this.#relate(stack, stalled)) === 'same' ? stalled.message : null;
+  }
+
+  async #findFailure(stack: string, conditions: readonly Condition[]): Promise<string | null> {
+    const ready = findCondition(conditions, 'Ready');
+    const isRetryPending = this.#isRetryPending(stack);
+    const relation = ready ? await this.#relate(stack, ready) : 'unknown';
+    if (!ready || relation === 'unknown') return (await this.#revision?.findRejection())?.message ?? null;
+    if (relation === 'replaced')
+      return `superseded by commit ${shortenRevision(ready.revision)}${isFailure(ready) ? `, which fails: ${ready.message}` : ''}`;
+    if (isFailure(ready)) return isRetryPending ? null : ready.message;
+    return ready.reason === 'DependencyNotReady' ? this.#findFailedProvider(stack, ready.revision) : null;
+  }
+
+  /** Searches the stacks that this one waits for, and those that they wait for. */
+  async #findFailedProvider(stack: string, commit: string): Promise<string | null> {
+    if (this.#declared?.commit !== commit)
+      this.#declared = { commit, fleet: (await readCurrentFleet(this.#ctx).catch(ignoreFault))?.fleet };
+    const chain = new Set([stack]);
+    for (const name of chain) {
+      const ready = findCondition(this.#ctx.deps.store.conditions(name), 'Ready');
+      if (ready?.revision !== commit) continue;
+      if (name !== stack && isFailure(ready) && !this.#isRetryPending(name))
+        return `it waits for ${name}, which failed: ${ready.message}`;
+      const declared = this.#declared.fleet?.stacks.get(name);
+      if (!declared || ready.reason !== 'DependencyNotReady') continue;
+      for (const provider of listDeclaredDependencies(declared)) chain.add(provider);
+      if (declared.previousCopy) chain.add(declared.previousCopy);
+    }
+    return null;
+  }
+
+  /** Whether the failure in the status is from before a `reconcile` or `resume` that the controller is still working on. */
+  #isRetryPending(stack: string): boolean {
+    const { state, store } = this.#ctx.deps;
+    const askedAtMs = state.controller.pendingRetries.get(stack);
+    if (askedAtMs === null || askedAtMs < (findController(this.#ctx)?.sinceMs ?? Number.POSITIVE_INFINITY))
+      return false;
+    const [failed] = listLiveRuns(store, { stack, outcome: 'failed', limit: 1 });
+    return failed?.operation !== 'deploy' || failed.startedAtMs <= askedAtMs;
+  }
+}
