@@ -70,6 +70,7 @@ const MAX_TOTAL_IN_FLIGHT = 256;
 const HEARTBEAT_MS = 5_000;
 /** Pull requests are updated after every fetch, and at this interval if the source is not polled. */
 const PULL_REQUEST_POLL_MS = 60_000;
+const OUTCOME_CHECK_MS = 5_000;
 
 export class Controller {
   /**
@@ -259,6 +260,7 @@ export class Controller {
     this.#pullRequests = pullRequests;
     this.#loops.push(
       ...(pullRequests && pollMs === null ? [poll(clock, PULL_REQUEST_POLL_MS, signal, () => pullRequests.run())] : []),
+      ...(pullRequests ? [poll(clock, OUTCOME_CHECK_MS, signal, () => pullRequests.runIfOutcomeChanged())] : []),
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
       watchTriggers(this.#scope, this.#deploys, (trigger) => this.#refresh(trigger)),

@@ -44,6 +44,8 @@ export interface CommitStatus {
   readonly url?: string;
   /** The number of the pull request that must show the status. Only a forge with pipelines needs it. */
   readonly pullRequest?: number;
+  /** Set for a direct push, which has no comment to refer to. */
+  readonly isPush?: true;
 }
 
 export interface ForgeAccess {

@@ -17,6 +17,7 @@ export const listUnsavedKeys = ({ controller, source, archive, notify }: State):
     controller.sessions,
     archive.drillClaims,
     source.statusPublication,
+    source.pushes,
     source.statementIndexes,
     ...Object.values(notify),
   ]);

@@ -66,6 +66,7 @@ const KEYS = {
     envOutlines: 'env-outline/',
     pullRequests: 'pull-request/',
     pullRequestScans: 'pull-request-scan/',
+    pushes: 'pushes/',
     reportedDiagnostics: 'reported-diagnostics/',
     statusPublication: 'status-publication',
     skippedRequests: 'requests-passed-over/',

@@ -6,6 +6,7 @@ import type { JsonValue } from './json-value.ts';
 const STATES = { pending: 'pending', success: 'success', failure: 'failed' } as const;
 /** GitLab refuses to update a pending status, so its text must stay true for as long as it is pending. */
 const PENDING_DESCRIPTION = 'See the comment on the merge request';
+const PENDING_PUSH_DESCRIPTION = 'Not in effect yet';
 
 interface Target {
   readonly commit: string;
@@ -21,7 +22,8 @@ export async function setCommitStatus(
   signal?: AbortSignal,
 ): Promise<void> {
   const state = STATES[status.state];
-  const description = state === 'pending' ? PENDING_DESCRIPTION : status.description;
+  const whilePending = status.isPush ? PENDING_PUSH_DESCRIPTION : PENDING_DESCRIPTION;
+  const description = state === 'pending' ? whilePending : status.description;
   const { commit, pipeline } = await findTarget(api, root, head, status.pullRequest, signal);
   const isCurrent = (job: JsonValue | undefined): boolean =>
     job?.at('status').raw === state &&

@@ -21,13 +21,13 @@ import type { Forge } from '../../ports/forge.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
 import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
 import type { ControllerScope } from '../scope.ts';
+import { getStatusContext, isOutage, SECTIONS_DEADLINE_MS, WRITE_RETRY_MS } from './forge-writes.ts';
+import { PushReporter } from './push-reporter.ts';
 import { RehearsalQueue } from './rehearsal-queue.ts';
 import { createSectionProviders } from './sections.ts';
 
-/** The longest time for the sections of one pull request, so that the others get their turn. */
-const SECTIONS_DEADLINE_MS = 3 * 60_000;
-/** The delay after the forge refused a comment or status, for example on a locked pull request. */
-const WRITE_RETRY_MS = 5 * 60_000;
+/** For this long after a push or a merge, its outcome is reported without waiting for the next fetch. */
+const WATCH_OUTCOME_MS = 60 * 60_000;
 /** A single pass starts no rehearsal after this time, because the next pass cannot deploy before it has ended. */
 const PASS_REHEARSALS_MS = 5 * 60_000;
 
@@ -46,8 +46,6 @@ interface Memo {
   readonly loggedCodes: Set<string>;
 }
 
-const isOutage = ({ code }: Fault): boolean => code === 'FORGE_UNREACHABLE' || code === 'FORGE_RATE_LIMITED';
-
 export class PullRequestReporter {
   readonly #scope: ControllerScope;
   readonly #forge: Forge;
@@ -55,6 +53,9 @@ export class PullRequestReporter {
   readonly #providers: readonly SectionProvider[];
   readonly #rehearsals: RehearsalQueue | null;
   readonly #memos = new Map<number, Memo>();
+  readonly #pushes: PushReporter;
+  /** What the stacks' status was at the start of the last run, and until when a change of it starts another. */
+  #watched = { outcomes: '', untilMs: 0 };
   #running: Promise<void> | null = null;
   #runAgain = false;
   #outage: { readonly code: string; readonly failures: number; readonly retryAtMs: number } | null = null;
@@ -63,6 +64,7 @@ export class PullRequestReporter {
     this.#scope = scope;
     this.#forge = forge;
     this.#mirror = mirror;
+    this.#pushes = new PushReporter(scope, forge, (message) => this.#warn(message));
     const isRehearsing = scope.deps.settings.rehearsesPullRequests;
     this.#rehearsals = isRehearsing ? new RehearsalQueue(scope, () => void this.run()) : null;
     this.#providers = providers ?? createSectionProviders(this.#rehearsals);
@@ -79,6 +81,26 @@ export class PullRequestReporter {
       this.#running = null;
     })();
     return this.#running;
+  }
+
+  /** A deploy ends long after the fetch that brought it, and with a webhook the next fetch may be far off. */
+  async runIfOutcomeChanged(): Promise<void> {
+    const { deps, reporter } = this.#scope;
+    try {
+      if (
+        !this.#running &&
+        deps.clock.nowMs() < this.#watched.untilMs &&
+        this.#readOutcomes() !== this.#watched.outcomes
+      )
+        await this.run();
+    } catch (error) {
+      reporter.logInternalError('reading the outcome of deploys', error);
+    }
+  }
+
+  #readOutcomes(): string {
+    const all = [...this.#scope.deps.store.allConditions().values()].flat();
+    return all.flatMap(({ type, reason, revision }) => (type === 'Ready' ? `${reason} ${revision}` : [])).join();
   }
 
   /** Use this instead of `run` in a single pass, which has no later run to report the rehearsals. */
@@ -118,7 +140,9 @@ export class PullRequestReporter {
     const branch = ref.replace(/^refs\/heads\//, '');
     if (branch.startsWith('refs/')) throw new Fault('USAGE', `the source tracks ${ref}, which is not a branch`);
     const follower = new PullRequestFollower(deps, this.#forge, branch);
+    const outcomes = this.#readOutcomes();
     const pulls = await follower.list(accepted.commit, stop);
+    await this.#pushes.report(follower, new Set(pulls.map(({ headCommit }) => headCommit)));
     const open = pulls.filter(({ merge, closedAtMs }) => merge === null && closedAtMs === undefined);
     this.#rehearsals?.keepHeads(new Set(open.map(({ headCommit }) => headCommit)));
     for (const pull of pulls) {
@@ -129,6 +153,8 @@ export class PullRequestReporter {
       const pull = open.find(({ number }) => number === queued.number);
       if (pull) await this.#reportQueued({ ...pull, ...queued });
     }
+    const arrivals = [...follower.listPushes(), ...pulls.flatMap(({ merge }) => merge ?? [])];
+    this.#watched = { outcomes, untilMs: Math.max(0, ...arrivals.map(({ seenAtMs }) => seenAtMs + WATCH_OUTCOME_MS)) };
     if (pulls.length === 0 && this.#memos.size > 0) await this.#mirror.clear();
     const numbers = new Set(pulls.map(({ number }) => number));
     for (const number of this.#memos.keys()) if (!numbers.has(number)) this.#memos.delete(number);
@@ -141,10 +167,10 @@ export class PullRequestReporter {
     const judged = await this.#judge(pull, memo);
     if (!judged) return;
     const { sections, report } = judged;
-    follower.storeRequests(
-      pull.number,
-      sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests),
-    );
+    const requests = sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests);
+    // A report that could not be made does not show that a request is gone.
+    if (requests.length > 0 || !sections.some(({ isIncomplete }) => isIncomplete))
+      follower.storeRequests(pull.number, requests);
     if (!report.isEmpty) follower.markCommented(pull.number);
     const isWritten = await this.#write(pull, memo, report);
     const isOver = pull.merge ? report.isFinal : pull.closedAtMs !== undefined && !report.outlivesClosing;
@@ -214,8 +240,7 @@ export class PullRequestReporter {
   async #write(pull: FollowedPullRequest, memo: Memo, report: PullRequestReport): Promise<boolean> {
     const { deps, stop } = this.#scope;
     const { markdown, state, description } = report;
-    // Controllers that share a repository stay apart through the names of their sources.
-    const context = deps.source.spec.name === 'main' ? 'windlass' : `windlass/${deps.source.spec.name}`;
+    const context = getStatusContext(deps.source);
     const attempt = async (part: 'comment' | 'status', content: string, send: () => Promise<unknown>) => {
       if (memo[part] === content) return true;
       // A write that fails may still have arrived.

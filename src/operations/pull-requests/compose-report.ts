@@ -66,6 +66,7 @@ export function describeFault(fault: Fault, redact: (text: string) => string): S
     state: 'pending',
     description: `The report is incomplete (${fault.code})`,
     outlivesClosing: true,
+    isIncomplete: true,
   };
 }
 

@@ -1,7 +1,7 @@
-// Decides which pull requests to report on, and stores them, so that a merge is followed up even after a restart.
+// Decides which pull requests and pushes to report on, and stores them, so that a merge is followed up even after a restart.
 import { Fault } from '../../core/fault.ts';
 import type { Forge, PullRequest } from '../../ports/forge.ts';
-import type { FollowedPullRequest, UnmergedRequest } from '../../state/records/pull-request.ts';
+import type { FollowedPullRequest, FollowedPush, UnmergedRequest } from '../../state/records/pull-request.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 
@@ -9,6 +9,9 @@ import { descendsFrom } from '../source/accept-revision.ts';
 const MAX_SEARCHED_COMMITS = 200;
 /** An outcome can stay open forever, for example while a stack is suspended. */
 const MAX_FOLLOW_MS = 30 * 24 * 3600_000;
+const MAX_FOLLOWED_PUSHES = 50;
+/** Pushes between two fetches cannot be told apart, so not only the tip gets a status. */
+const MAX_COMMITS_PER_FETCH = 10;
 
 const toKeyPrefix = (forge: Forge, branch: string): string => `${forge.repository}:${branch}:`;
 
@@ -86,7 +89,30 @@ export class PullRequestFollower {
     this.#deps.state.source.pullRequests.delete(this.#key + number);
   }
 
-  /** Finds the pull requests that were opened and merged between two polls. */
+  /** Returns the direct pushes that `list` has found, oldest first. */
+  listPushes(): readonly FollowedPush[] {
+    const { state, clock } = this.#deps;
+    return (state.source.pushes.get(this.#key) ?? []).filter(
+      ({ seenAtMs }) => clock.nowMs() - seenAtMs <= MAX_FOLLOW_MS,
+    );
+  }
+
+  /** With null, the commit is no longer followed. */
+  updatePush(commit: string, push: FollowedPush | null): void {
+    const pushes = this.listPushes().flatMap((known) => (known.commit === commit ? (push ?? []) : known));
+    this.#deps.state.source.pushes.put(this.#key, pushes);
+  }
+
+  #addPush(commit: string, base: string): void {
+    const { state, clock } = this.#deps;
+    const others = this.listPushes().filter((known) => known.commit !== commit);
+    state.source.pushes.put(
+      this.#key,
+      [...others, { commit, base, seenAtMs: clock.nowMs() }].slice(-MAX_FOLLOWED_PUSHES),
+    );
+  }
+
+  /** Finds the pull requests that were opened and merged between two polls. The other new commits are direct pushes. */
   async #findMerges(scanned: string, tip: string, signal: AbortSignal): Promise<void> {
     if (scanned === tip) return;
     const { source, state } = this.#deps;
@@ -98,9 +124,13 @@ export class PullRequestFollower {
       commit = (await source.commit(commit)).parents[0];
     }
     let branchTip = commit ?? scanned;
+    // A rewritten tip may have the status of its refusal.
+    if (commits.length === 0) this.#addPush(tip, (await source.commit(tip)).parents[0] ?? tip);
     for (const candidate of commits) {
       const merged = await this.#forge.findMergedPullRequests(candidate, signal);
       for (const pull of merged) if (this.#isWanted(pull)) this.#store(pull, branchTip);
+      if (merged.length === 0 && commits.slice(-MAX_COMMITS_PER_FETCH).includes(candidate))
+        this.#addPush(candidate, branchTip);
       if (merged.length === 0) continue;
       branchTip = candidate;
       state.source.pullRequestScans.put(this.#key, candidate);

@@ -38,6 +38,10 @@ export interface Section {
   readonly description: string;
   /** Keeps following a merged pull request although `state` is not pending, because the outcome can still change. */
   readonly isProvisional?: boolean;
+  /** Set if a later commit has replaced a part of the change, so that `state` says nothing about that part. */
+  readonly isSuperseded?: boolean;
+  /** Set if an error that may pass kept the section from being made. */
+  readonly isIncomplete?: boolean;
   /** Keeps following a closed pull request, because closing it has not settled what the section describes. */
   readonly outlivesClosing?: boolean;
   /** The requests that are not on the tracked branch yet. They are stored for the dashboard. */

@@ -25,3 +25,13 @@ export interface FollowedPullRequest {
   /** The requests that the last report found. Absent if there were none. */
   readonly requests?: readonly UnmergedRequest[];
 }
+
+/** A commit that reached the tracked branch without a pull request, and whose status can still change. */
+export interface FollowedPush {
+  readonly commit: string;
+  /** The commit of the branch that the controller had before the push. */
+  readonly base: string;
+  readonly seenAtMs: number;
+  /** Set once its status has been `failure`. */
+  readonly hasFailed?: boolean;
+}

@@ -4,7 +4,7 @@ import type { NameRecord } from '../../core/spec/loaded.ts';
 import type { SourceSpec } from '../../ports/source.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { EnvOutline } from '../records/env-outline.ts';
-import type { FollowedPullRequest } from '../records/pull-request.ts';
+import type { FollowedPullRequest, FollowedPush } from '../records/pull-request.ts';
 import type { StatementIndex } from '../records/statement-index.ts';
 import type { StatusPublication } from '../records/status-publication.ts';
 import { Repository, SingleValue } from '../repository.ts';
@@ -29,6 +29,8 @@ export function defineSourceScope(store: StateStore) {
     pullRequests: new Repository<FollowedPullRequest>(store, 'pull-request/'),
     /** The last commit that was searched for merged pull requests, by repository and branch. */
     pullRequestScans: new Repository<string>(store, 'pull-request-scan/'),
+    /** Oldest first, by repository and branch. */
+    pushes: new Repository<readonly FollowedPush[]>(store, 'pushes/'),
     statusPublication: new SingleValue<StatusPublication>(store, 'status-publication'),
     /** The skipped projects and fleet errors that the controller has reported, for as long as they last. */
     reportedDiagnostics: new Repository<readonly string[]>(store, 'reported-diagnostics/'),

@@ -248,3 +248,41 @@ it('sets the status and serves other pull requests when one refuses comments', a
   expect([[...forge.comments.keys()], forge.statusOf(headCommit)?.state]).toEqual([[1], 'success']);
   expect(listForgeEvents()).toEqual(['ForgeFailed']);
 });
+
+it('gives a direct push its outcome, also across a restart, and keeps a broken commit red after its fix', async () => {
+  const { sim, forge, restart, wait } = await start();
+  const broken = sim.source.push({ 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnonsense: 1\n' });
+  await wait();
+  expect(forge.statusOf(broken)?.state).toBe('failure');
+  const unrelated = sim.source.push({ 'README.md': '' });
+  await wait();
+  expect(forge.statusOf(unrelated)?.state).toBe('success');
+  await restart(() => sim.source.push({ 'stacks/shop/stack.yaml': null, ...web('busybox:2') }));
+  await wait(30_000);
+  expect(forge.statusOf(sim.source.head!)).toMatchObject({
+    state: 'success',
+    description: 'Deploy: 1 stack succeeded',
+  });
+  expect(forge.statusOf(broken)?.state).toBe('failure');
+  expect(sim.deps.state.source.pushes.list().flat()).toEqual([]);
+  expect(forge.comments.size).toBe(0);
+});
+
+it('fails a push that the controller refuses', async () => {
+  const { sim, forge, wait } = await start();
+  const rewritten = sim.source.push(web('busybox:2'), []);
+  await wait();
+  expect(forge.statusOf(rewritten)?.state).toBe('failure');
+});
+
+it('warns once if the token may not set the status of pushes, and catches up', async () => {
+  const { sim, forge, wait, listForgeEvents } = await start();
+  const write = vi.spyOn(forge, 'setCommitStatus').mockRejectedValue(new Fault('FORGE_DENIED', 'protected'));
+  const commits = [sim.source.push({ a: '' }), sim.source.push({ b: '' })];
+  await wait(10 * POLL_MS);
+  expect(write).toHaveBeenCalledTimes(2);
+  expect(listForgeEvents()).toEqual(['ForgeFailed']);
+  write.mockRestore();
+  await wait(5 * 60_000);
+  for (const commit of commits) expect(forge.statusOf(commit)?.state).toBe('success');
+});
