@@ -54,8 +54,7 @@ function compareContents(before: Settings, after: Settings): readonly string[] {
   const running = Object.entries(after.quiesce ?? {})
     .filter(([service, mode]) => mode === 'none' && before.quiesce?.[service] !== 'none')
     .map(([service]) => `${service} keeps running during backups`);
-  const dumps = (before.dump ?? []).filter((job) => !after.dump?.includes(job)).map((job) => `dump job ${job} ends`);
-  return [...excluded, ...running, ...dumps];
+  return [...excluded, ...running];
 }
 
 function isCovered(settings: Settings, desired: Desired, treeDir: string, mount: ContainerMount): boolean {
@@ -95,13 +94,17 @@ export function listBackupRisks(before: BackedUpStack, after: BackedUpStack, tre
   const [old, next] = [readBackupSettings(before.stack), readBackupSettings(after.stack)];
   const covered = listCoverage(before, treeDir);
   const countHooks = ({ stack }: BackedUpStack): number => stack.hooks['pre_backup']?.length ?? 0;
+  // The settings that come with a first schedule say what the new backups hold, and for how long.
+  const isFirstSchedule = old.schedule === undefined && next.schedule !== undefined;
+  const uncovered = [...listCoverage(after, treeDir)].flatMap(([mount, isIncluded]) =>
+    covered.get(mount) && !isIncluded ? `${mount} is no longer backed up` : [],
+  );
   return [
-    ...[...listCoverage(after, treeDir)].flatMap(([mount, isIncluded]) =>
-      covered.get(mount) && !isIncluded ? `${mount} is no longer backed up` : [],
-    ),
+    ...(isFirstSchedule ? [] : uncovered),
     ...compareSchedules('backups', old.schedule, next.schedule),
-    ...compareRetention(old, next),
-    ...compareContents(old, next),
+    ...(isFirstSchedule && !old.keep ? [] : compareRetention(old, next)),
+    ...(isFirstSchedule ? [] : compareContents(old, next)),
+    ...(old.dump ?? []).filter((job) => !next.dump?.includes(job)).map((job) => `dump job ${job} ends`),
     ...listDatabases(before.stack)
       .filter(({ service }) => !listDatabases(after.stack).some((other) => other.service === service))
       .map(({ service }) => `database ${service} is no longer dumped`),

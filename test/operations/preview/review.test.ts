@@ -80,3 +80,12 @@ it('puts the risks first, and shows a change of settings until it is applied', a
   await windlass(sim, ['apply', '--yes']);
   expect((await windlass(sim, ['plan'])).out).toContain('Plan: nothing to do');
 });
+
+it('sees no risk in a first backup schedule and what comes with it', async () => {
+  const { open } = await deployFleet({ ...FLEET, ...settings({ backup: undefined }) });
+  const files = backup({ exclude: { data: ['cache'] }, quiesce: { web: 'none' } });
+  const [preview] = (await previewMerge(await open(files)()))?.stacks ?? [];
+  const [changed, risks] = summarize(preview);
+  expect(changed).toContain('backup.schedule');
+  expect(risks).toEqual([]);
+});
