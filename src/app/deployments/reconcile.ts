@@ -108,7 +108,9 @@ async function reconcileLocally(
 async function listReadyRequests(ctx: OperationContext): Promise<readonly string[] | Fault> {
   if (!ctx.deps.trust?.anchor) return [];
   try {
-    return (await listRequests(ctx)).filter(({ evaluation }) => evaluation?.state === 'ready').map(({ id }) => id);
+    return (await listRequests(ctx))
+      .filter(({ evaluation, isUnmerged }) => !isUnmerged && evaluation?.state === 'ready')
+      .map(({ id }) => id);
   } catch (error) {
     if (error instanceof Fault) return error;
     throw error;

@@ -1,10 +1,12 @@
 // Lists requests with their state and signatures.
+
 import { ignoreFault } from '../../core/fault.ts';
 import type { Discard } from '../../core/request/discard.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listProposedRequests } from '../../operations/pull-requests/follow.ts';
 import {
   type RecordedSignature,
   readReceiptRequest,
@@ -42,11 +44,13 @@ export interface RequestView {
   readonly said: readonly SignerComment[];
   /** Set if the file has not reached the deployed branch, so that it cannot run whatever its state. */
   readonly isUnmerged?: true;
+  /** In the list of all requests, the number of the open pull request in which it waits. */
+  readonly pullRequest?: number;
 }
 
 /**
- * Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. A query by ID also finds a signed
- * request that is not merged yet.
+ * Evaluates the requests of the newest commit and adds those in the ledger and in open pull requests, sorted by ID. A query
+ * by ID finds any signed request that is not merged yet.
  */
 export async function listRequests(
   ctx: OperationContext,
@@ -92,6 +96,21 @@ export async function listRequests(
   for (const { id, evaluation } of trust.misnamed)
     if (only === undefined || only === id)
       views.set(id, { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] });
+  for (const { id, pullRequest } of only === undefined ? listProposedRequests(ctx.deps) : []) {
+    const evaluation = (await findUnmerged(ctx, merged, id))?.requests[0]?.evaluation;
+    if (evaluation)
+      views.set(id, {
+        id,
+        snapshot: null,
+        evaluation,
+        claimed: null,
+        discards: null,
+        items: [],
+        said: [],
+        isUnmerged: true,
+        pullRequest,
+      });
+  }
   return [...views.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 

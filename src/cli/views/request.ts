@@ -30,7 +30,11 @@ const formatRequestRow = (view: RequestView): string[] => {
     oneLine(view.id),
     getRequest(view)?.kind ?? '-',
     state,
-    oneLine([reason, detail].filter((part) => part !== '').join(': ')),
+    oneLine(
+      [view.pullRequest === undefined ? '' : `in pull request ${view.pullRequest}`, reason, detail]
+        .filter((part) => part !== '')
+        .join(': '),
+    ),
   ];
 };
 

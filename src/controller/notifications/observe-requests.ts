@@ -1,5 +1,7 @@
-// Finds the requests that wait or have finished, from the ledger.
+// Finds the requests that wait or have finished, from the ledger and the open pull requests.
+
 import { type Content, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
+import { formatApproveCommand } from '../../core/request/commands.ts';
 import {
   isTerminal,
   REMOVED_FROM_BRANCH,
@@ -10,11 +12,14 @@ import {
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { MAX_AGE_MS } from '../../operations/notify/outbox.ts';
+import { listProposedRequests } from '../../operations/pull-requests/follow.ts';
 import { isEventOfRequest } from '../../state/codecs/request-event.ts';
 import type { Observation } from './observation.ts';
 
 /** An approved request often waits briefly for a deploy of its stack. */
 const BLOCKED_DELAY_MS = 60_000;
+/** An approved request is usually merged at once, and reaches the ledger a little after its pull request has closed. */
+const MERGE_DELAY_MS = 2 * 60_000;
 const MAX_SEARCHED_EVENTS = 10_000;
 
 const ENDINGS: Partial<Record<RequestState, Pick<Content, 'level' | 'reason'> & { readonly summary: string }>> = {
@@ -66,12 +71,35 @@ export class RequestObserver {
         findings.set(key, { ...finding, stage: 'blocked' });
       }
     }
+    const merged = new Set(snapshots.map(({ id }) => id));
+    for (const request of listProposedRequests(scope.deps).filter(({ id }) => !merged.has(id))) {
+      const { id, stacks, justification, pullRequest } = request;
+      present.add(id);
+      this.#stacks.set(id, stacks[0]);
+      const subject = `in pull request ${pullRequest}: ${justification}`;
+      const lacksApproval = request.state === 'awaitingApprovals';
+      const content = lacksApproval
+        ? {
+            ...this.#describe(
+              id,
+              'waits for approval',
+              `${subject}\nrun \`${formatApproveCommand(request)}\` in a clone`,
+            ),
+            reason: 'RequestAwaitsApproval',
+          }
+        : { ...this.#describe(id, 'is approved and waits for its merge', subject), reason: 'RequestAwaitsMerge' };
+      const finding = failing({ ...content, level: 'warning' }, lacksApproval ? 0 : MERGE_DELAY_MS);
+      findings.set(toProblemKey('request', id), { ...finding, stage: lacksApproval ? 'approval' : 'merge' });
+    }
     for (const id of listSubjects(problems, 'request').filter((open) => !present.has(open))) {
-      const content = this.#describe(id, 'was removed', 'the request is no longer in git');
+      const wasProposed = Boolean(scope.deps.forge) && !merged.has(id);
+      const content = wasProposed
+        ? this.#describe(id, 'no longer waits', 'its pull request was closed, or it can no longer run')
+        : this.#describe(id, 'was removed', 'the request is no longer in git');
       findings.set(toProblemKey('request', id), {
         state: 'clear',
         content: { ...content, level: 'info', reason: 'Removed' },
-        delayMs: 0,
+        delayMs: wasProposed ? MERGE_DELAY_MS : 0,
       });
     }
     return finished;

@@ -1,5 +1,7 @@
 // Decides which pull requests and pushes to report on, and stores them, so that a merge is followed up even after a restart.
+
 import { Fault } from '../../core/fault.ts';
+import type { RequestSummary } from '../../core/request/summary.ts';
 import type { Forge, PullRequest } from '../../ports/forge.ts';
 import type { FollowedPullRequest, FollowedPush, UnmergedRequest } from '../../state/records/pull-request.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -23,6 +25,19 @@ export function listOpenPullRequests({ forge, source, state }: Dependencies): re
     .filter(({ merge, closedAtMs }) => merge === null && closedAtMs === undefined)
     .sort((a, b) => b.number - a.number);
 }
+
+/** Lists the requests in open pull requests that can still run. Anyone can write an unsigned one, so those are left out. */
+export const listProposedRequests = (
+  deps: Dependencies,
+): readonly (RequestSummary & { readonly pullRequest: number })[] =>
+  listOpenPullRequests(deps).flatMap(({ number, requests = [] }) =>
+    requests
+      .filter(
+        ({ summary }) =>
+          summary.requester !== null && ['awaitingApprovals', 'ready', 'scheduled'].includes(summary.state),
+      )
+      .map(({ summary }) => ({ ...summary, pullRequest: number })),
+  );
 
 export class PullRequestFollower {
   readonly #deps: Dependencies;

@@ -1,8 +1,11 @@
 // Which changes of state give a message, and which do not.
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import type { RequestSnapshot } from '../../../src/core/request/lifecycle.ts';
 import { publishEvent } from '../../../src/state/event-bus.ts';
+import type { FollowedPullRequest } from '../../../src/state/records/pull-request.ts';
+import { MemoryForge } from '../../sim/memory-forge.ts';
 import { compose, declare, READY } from '../node-fleet.ts';
 import { NotifyFleet, type TestReceiver } from './notify-fleet.ts';
 
@@ -362,6 +365,24 @@ describe('backups and requests', () => {
     ledger.snapshots = () => [];
     await fleet.wait(3_000);
     expect(all.take()).toEqual(['resolved Recovered']);
+  });
+
+  it('reports a signed request in an open pull request until that is closed', async () => {
+    await deploy();
+    const forge = new MemoryForge();
+    fleet.overrides = { forge };
+    await fleet.restart();
+    const propose = async (state: string, requester: string | null, more = {}) => {
+      const summary = { id: 'undo', subject: null, stacks: ['shop'], justification: 'lost orders', state, requester };
+      const record = { number: 7, merge: null, requests: [{ summary }], ...more } as unknown as FollowedPullRequest;
+      fleet.sim.deps.state.source.pullRequests.put(`${forge.repository}:main:7`, record);
+      await fleet.wait(130_000);
+      return all.take();
+    };
+    expect(await propose('awaitingApprovals', null)).toEqual([]);
+    expect(await propose('awaitingApprovals', 'anna')).toEqual(['firing RequestAwaitsApproval undo']);
+    expect(await propose('ready', 'anna')).toEqual(['firing RequestAwaitsMerge undo']);
+    expect(await propose('ready', 'anna', { closedAtMs: 1 })).toEqual(['resolved Removed undo']);
   });
 
   it('reports a request that waits and its end, but none that ended before the first start', async () => {
