@@ -15,7 +15,10 @@ try {
   try {
     const { page, problems } = await openPage(browser, sample, '/');
     await page.setViewportSize({ width: 1280, height: 644 });
-    await page.getByRole('table').getByText('HookFailed').waitFor();
+    await page
+      .getByRole('table')
+      .getByText(/^Hook failed/)
+      .waitFor();
     await page.getByRole('region', { name: 'Recent events' }).getByRole('listitem').first().waitFor();
     if (problems.length > 0) throw new Error(problems.join('\n'));
     if ((await page.content()).includes(sample.folder)) throw new Error('the page shows a path of this machine');

@@ -1,8 +1,10 @@
 // Lists events, newest first.
+
 import { Anchor } from '@mantine/core';
 import { isPseudoStack } from '../../../src/core/state/stack-id.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
 import { stackHref } from '../frame/location.ts';
+import { formatReason, shortenIds } from '../status/labels.ts';
 import { RelativeTime } from './relative-time.tsx';
 import './event-list.css';
 
@@ -22,7 +24,7 @@ export function EventList({ events, showStack = false }: Props) {
           <RelativeTime ms={atMs} />
           <span className="event-reason">
             <span role="img" aria-label={level} data-level={level} />
-            {reason}
+            {formatReason(reason)}
           </span>
           {showStack &&
             (isPseudoStack(stack) || stack === '' ? (
@@ -32,7 +34,7 @@ export function EventList({ events, showStack = false }: Props) {
                 {stack}
               </Anchor>
             ))}
-          <span className="event-message">{message}</span>
+          <span className="event-message">{shortenIds(message)}</span>
         </li>
       ))}
     </ol>

@@ -1,4 +1,5 @@
 // The most recent events of the whole fleet.
+
 import { Group, NativeSelect, Paper, TextInput } from '@mantine/core';
 import { Activity, Search } from 'lucide-react';
 import type { StackEvent } from '../../../src/core/status/event.ts';
@@ -7,6 +8,7 @@ import { EventList } from '../components/event-list.tsx';
 import { Page } from '../components/page.tsx';
 import { EmptyState, QueryView } from '../components/states.tsx';
 import { useQueryParams } from '../frame/location.ts';
+import { formatReason } from '../status/labels.ts';
 
 const LIMIT = 300;
 
@@ -18,7 +20,7 @@ export default function EventsPage() {
   const words = search.toLowerCase().split(/\s+/);
   const matches = ({ stack, level, reason, message }: StackEvent): boolean =>
     !(onlyProblems && level === 'info') &&
-    words.every((word) => `${stack} ${reason} ${message}`.toLowerCase().includes(word));
+    words.every((word) => `${stack} ${reason} ${formatReason(reason)} ${message}`.toLowerCase().includes(word));
   return (
     <Page title="Events" description={`The last ${LIMIT} changes of state in the fleet, newest first.`}>
       <Group gap="xs">

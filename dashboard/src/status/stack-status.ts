@@ -1,7 +1,9 @@
-// Groups and colours a stack's conditions. The words themselves come from the functions that the CLI uses.
+// Groups, names and colours a stack's conditions.
+
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
-import { formatState } from '../../../src/core/status/format-condition.ts';
+import { isFailure } from '../../../src/core/status/status-events.ts';
+import { formatReason, shortenIds } from './labels.ts';
 
 export type Tone = 'good' | 'bad' | 'warn' | 'busy' | 'paused' | 'neutral';
 
@@ -37,7 +39,7 @@ export interface Appearance {
 export interface StackState {
   readonly group: Group;
   readonly tone: Tone;
-  /** Such as `Ready` or `Retrying: ImageMissing`. */
+  /** Such as `Ready` or `Image unavailable, retrying`. */
   readonly label: string;
   readonly message: string;
   /** Null if the stack has not been reconciled yet. */
@@ -68,12 +70,21 @@ export function describeStack(stack: StackFacts & { readonly revision?: string |
   return {
     group,
     tone: GROUPS[group].tone,
-    label: outage ? `${formatState(stack.conditions)}, ${outage.reason}` : formatState(stack.conditions),
-    message: (outage ?? warning ?? ready)?.message ?? '',
+    label: `${formatLabel(stack, ready)}${outage ? `, ${formatReason(outage.reason).toLowerCase()}` : ''}`,
+    message: shortenIds((outage ?? warning ?? ready)?.message ?? ''),
     sinceMs: (outage ?? warning ?? ready)?.sinceMs ?? null,
     health: getHealth(healthy),
     sync: getSync(ready, findCondition(stack, 'Drifted'), stack.revision),
   };
+}
+
+function formatLabel(stack: StackFacts, ready: Condition | undefined): string {
+  if (ready === undefined) return 'New';
+  if (ready.status === 'True')
+    return findCondition(stack, 'Drifted')?.status === 'True' ? 'Ready, with drift' : 'Ready';
+  const isRetrying =
+    findCondition(stack, 'Reconciling')?.reason === 'Retrying' && findCondition(stack, 'Stalled')?.status !== 'True';
+  return `${formatReason(ready.reason)}${isRetrying && isFailure(ready) ? ', retrying' : ''}`;
 }
 
 /** The older revision works, so only git is left to fix. */

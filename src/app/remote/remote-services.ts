@@ -112,12 +112,12 @@ export async function connectServices(
         );
         return { result, details: decodeDiffDetails(details) };
       },
-      async rollback({ stack, to }, { onPreview, confirm, stop }) {
+      async rollback({ stack, to, hold }, { onPreview, confirm, stop }) {
         const path = below(stack, 'rollback');
         const plan = await get<RollbackPlan>(path, { to });
         onPreview(plan);
         await confirm();
-        const body = { to, digest: plan.digest };
+        const body = { to, digest: plan.digest, ...(hold && { hold }) };
         return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
       },
       async reconcile({ stacks = [], wait, timeoutMs, failFast, checkImages }, call) {

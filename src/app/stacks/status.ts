@@ -1,5 +1,6 @@
 // Reads the stored status of all stacks.
 
+import { type DeployedImage, listDeployedImages } from '../../core/images/deployed-images.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
@@ -25,6 +26,10 @@ export interface StackSummary {
   readonly holds: readonly Hold[];
   /** The deployed commit, or null if the stack was never deployed. */
   readonly revision: string | null;
+  /** The pulled images of the deployed version, with the last changed ones first. Absent if it was never deployed. */
+  readonly images?: readonly DeployedImage[];
+  /** Set while an unfinished deploy has replaced containers, so that not all of them run the deployed version. */
+  readonly isPartlyReplaced?: true;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
   /** Whether a deployed stack without `backup` has a writable volume or folder. Absent for other stacks. */
@@ -73,6 +78,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
+    ...describeVersion(ctx, name),
     ...describeBackups(ctx, name),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
@@ -83,6 +89,19 @@ export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =
   availableUpdates.length > 0 ? { availableUpdates } : {};
 
 export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
+
+function describeVersion(
+  { deps: { store, state } }: OperationContext,
+  name: string,
+): Pick<StackSummary, 'images' | 'isPartlyReplaced'> {
+  const applied = store.applied(name);
+  if (!applied) return {};
+  const changedBy = store.attempt(name)?.changedBy;
+  return {
+    images: listDeployedImages(applied, state.stack.previous.get(name)?.images),
+    ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),
+  };
+}
 
 function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary, 'backup' | 'hasData'> {
   const backup = getBackupStatus(ctx, name);

@@ -68,8 +68,12 @@ export const ACTION_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/stacks/{id}/rollback',
     summary: 'Have the controller roll a stack back, like `windlass rollback`, unless the plan has changed',
-    body: { digest: required(text('The digest of the plan.')), to },
-    action: 'rollback',
+    body: {
+      digest: required(text('The digest of the plan.')),
+      to,
+      hold: flag('Keep the rollback until the stack is resumed, even if it changes in git.'),
+    },
+    action: ({ hold }) => (hold ? 'rollback with a hold' : 'rollback'),
     handle: ({ app, stack, body, call }) => app.serving.requestRollback({ stack, ...body }, call),
   }),
   defineRoute({

@@ -37,6 +37,7 @@ export function describeActions(ui: Dashboard): void {
         const dialog = page.getByRole('dialog');
         await dialog.getByText(subject).waitFor(SLOW);
         await dialog.getByRole('list', { name: 'Changes' }).getByText('smtp', { exact: true }).waitFor();
+        await dialog.getByRole('checkbox', { name: /^Hold this version/ }).check();
         await ui.checkLayout(page, 'rollback-plan');
         await confirm(page, 'Roll back');
         await page.getByText(/^Rolled back to [0-9a-f]{7}$/).waitFor(SLOW);
@@ -44,8 +45,16 @@ export function describeActions(ui: Dashboard): void {
           'true <nil>',
         );
 
+        const status = JSON.parse(await ui.sample.windlass('get', names.mailer, '-o', 'json'));
+        expect(status.rollback).toMatchObject({ isHeld: true });
+
         await page.getByRole('link', { name: 'History', exact: true }).click();
-        await page.getByRole('listitem').filter({ hasText: 'rollback' }).getByText('api:operator').first().waitFor();
+        await page
+          .getByRole('listitem')
+          .filter({ hasText: 'rollback' })
+          .getByText('requested by operator')
+          .first()
+          .waitFor();
         await page
           .getByRole('listitem')
           .filter({ hasText: subject })
@@ -55,6 +64,8 @@ export function describeActions(ui: Dashboard): void {
         await ui.checkLayout(page, 'rolled-back');
       } finally {
         await ui.sample.push({ [compose]: original }, 'Return to the old relay');
+        await ui.sample.windlass('reconcile', names.mailer);
+        await ui.sample.windlass('resume', names.mailer);
         await ui.sample.windlass('wait', names.mailer, '--for', 'Ready', '--revision', 'head', '--timeout', '120s');
       }
     });
@@ -114,7 +125,7 @@ export function describeActions(ui: Dashboard): void {
           });
         },
       });
-      const problem = page.getByRole('alert').filter({ hasText: 'CrashLoop' });
+      const problem = page.getByRole('alert').filter({ hasText: 'Crashing' });
       await problem.getByText('exit code 137, killed for running out of memory, restarted 14 times').waitFor();
       expect(await problem.getByRole('link', { name: /^[0-9a-f]{7}$/ }).getAttribute('href')).toBe(url);
       await ui.checkLayout(page, 'stack-crashing-dark');

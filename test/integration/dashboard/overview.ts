@@ -25,7 +25,10 @@ export function describeOverview(ui: Dashboard): void {
     it('lists problems first, with their reason as text', async () => {
       const { billing, wiki, db, proxy } = ui.sample.names;
       const page = await ui.open('/');
-      await findRow(page, billing).getByText('HookFailed').waitFor();
+      await findRow(page, billing)
+        .getByText(/^Hook failed/)
+        .waitFor();
+      await findRow(page, ui.sample.names.shop).getByText('web:2', { exact: true }).waitFor();
       expect(await findRow(page, wiki).textContent()).toContain(MARKUP);
       const names = await listNames(page);
       expect(names.filter((name) => [db, wiki, billing].includes(name))).toEqual([billing, wiki, db]);

@@ -150,6 +150,23 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'stack-rehearsals');
     });
 
+    it('folds repeated attempts into one row, with the kept log as text', async () => {
+      const log = { service: 'web', lines: ['listening on :8080', `\u001b[31mpanic: no such column ${MARKUP}`] };
+      const page = await open('shop', 'history', {
+        prepare: (target) =>
+          target.route(/\/history\b/, async (route) => {
+            const [last, ...older] = await (await route.fetch()).json();
+            const failed = { ...last, operation: 'deploy', outcome: 'failed', message: 'web exited with 2', hooks: [] };
+            const attempts = ['retry', 'nudge', 'poll'].map((trigger) => ({ ...failed, id: trigger, trigger, log }));
+            await route.fulfill({ json: [...attempts, ...older] });
+          }),
+      });
+      await page.getByText('3 attempts').click();
+      expect(await page.getByText(`panic: no such column ${MARKUP}`).count()).toBe(1);
+      expect(await page.getByRole('list', { name: 'Runs' }).textContent()).not.toMatch(/nudge|[0-9a-f]{64}/);
+      await ui.checkLayout(page, 'stack-history-attempts');
+    });
+
     it('shows a failed hook and every tab at phone width', async () => {
       const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
       await page

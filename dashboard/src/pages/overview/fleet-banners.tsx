@@ -1,4 +1,5 @@
 // Shows problems of the source and of nodes, which affect many stacks at once.
+
 import { Anchor } from '@mantine/core';
 import type { StackSummary } from '../../../../src/app/stacks/status.ts';
 import { plural } from '../../../../src/core/plural.ts';
@@ -7,6 +8,7 @@ import type { Reason } from '../../../../src/core/status/condition.ts';
 import { Banner } from '../../components/banner.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { FleetUpdateBanner } from '../../components/update-banner.tsx';
+import { formatReason } from '../../status/labels.ts';
 import { findCondition } from '../../status/stack-status.ts';
 
 const SOURCE_TITLES: Partial<Record<Reason, string>> = {
@@ -31,7 +33,7 @@ export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummar
   return (
     <>
       {fleet?.status === 'False' && (
-        <Banner tone="bad" title={SOURCE_TITLES[fleet.reason] ?? fleet.reason}>
+        <Banner tone="bad" title={SOURCE_TITLES[fleet.reason] ?? formatReason(fleet.reason)}>
           <div>{fleet.message}</div>
           <div aria-live="off">
             New commits are not deployed. This began <RelativeTime ms={fleet.sinceMs} />.

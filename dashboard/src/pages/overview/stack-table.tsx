@@ -1,16 +1,19 @@
 // The table of stacks. In a large fleet, only the rows near the viewport are rendered.
+
 import { useWindowVirtualizer } from '@tanstack/react-virtual';
 import { useLayoutEffect, useRef, useState } from 'react';
 import { LOCAL_NODE } from '../../../../src/core/state/placement.ts';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
+import { formatVersion } from '../../status/labels.ts';
 import { HEALTH, SYNC } from '../../status/stack-status.ts';
 import type { StackRow } from './filter.ts';
 
 const ROW_HEIGHT = 45;
 /** Up to this many rows are all rendered, so that the browser's own search finds them. */
 const SMALL_FLEET = 100;
+const SHOWN_IMAGES = 2;
 const BACKUP_TONES = { failing: 'bad', overdue: 'bad', pending: 'neutral', partial: 'warn', ok: 'good' } as const;
 
 export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
@@ -36,7 +39,7 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
     <table className="stack-table" aria-label="Stacks" aria-rowcount={rows.length + 1}>
       <thead>
         <tr aria-rowindex={1}>
-          {['Stack', 'Status', 'Health', 'Sync', 'Backup', 'Commit', 'Since'].map((title) => (
+          {['Stack', 'Status', 'Version', 'Health', 'Sync', 'Backup', 'Since'].map((title) => (
             <th key={title} scope="col">
               {title}
             </th>
@@ -61,8 +64,23 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
   );
 }
 
+function Version({ stack: { revision, images = [], isPartlyReplaced } }: Pick<StackRow, 'stack'>) {
+  return (
+    <td className="stack-version" title={images.map(({ image }) => image).join('\n')}>
+      {images.slice(0, SHOWN_IMAGES).map((image) => (
+        <span key={image.image} className="mono">
+          {formatVersion(image)}
+        </span>
+      ))}
+      {images.length > SHOWN_IMAGES && <span className="dimmed">+{images.length - SHOWN_IMAGES}</span>}
+      <span className="stack-commit mono">{revision?.slice(0, 7) ?? '–'}</span>
+      {isPartlyReplaced && <span className="dimmed">partly replaced</span>}
+    </td>
+  );
+}
+
 function Cells({ row: { stack, group, tone, label, message, health, sync, sinceMs } }: { readonly row: StackRow }) {
-  const { backup, hasData, revision } = stack;
+  const { backup, hasData } = stack;
   return (
     <>
       <th scope="row">
@@ -75,6 +93,7 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
         <StatusBadge tone={tone}>{label}</StatusBadge>
         {group !== 'ready' && message !== '' && <p title={message}>{message}</p>}
       </td>
+      <Version stack={stack} />
       <td>
         <StatusBadge plain tone={HEALTH[health].tone}>
           {HEALTH[health].label}
@@ -100,7 +119,6 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
           '–'
         )}
       </td>
-      <td className="stack-commit mono">{revision?.slice(0, 7) ?? '–'}</td>
       <td className="stack-since">{sinceMs === null ? '–' : <RelativeTime ms={sinceMs} />}</td>
     </>
   );

@@ -1,4 +1,5 @@
 // Everything that an approver needs to know about one request.
+
 import { Anchor, Group, Paper, Stack, Text, Title } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { RequestReview } from '../../../../src/app/requests/review.ts';
@@ -13,6 +14,7 @@ import { Message } from '../../components/message.tsx';
 import { formatMoment, Moment } from '../../components/moment.tsx';
 import { Panel } from '../../components/page.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
+import { formatReason, shortenIds } from '../../status/labels.ts';
 import { archiveHref } from '../backups/links.ts';
 import { formatTitle, getTone, isOpen, RequestBadge, requestHref } from './describe.tsx';
 import './requests.css';
@@ -44,7 +46,7 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
         </Group>
         {state !== 'awaitingApprovals' && (detail || help) && (
           <Banner tone={tone} title={request.isFinished ? 'Outcome' : reason}>
-            {detail}
+            {shortenIds(detail)}
             {help && (
               <div>
                 Help: <Message text={help} />
@@ -223,7 +225,7 @@ export function RequestHistory({ request: { snapshot, pullRequest } }: Props) {
           <li key={`${atMs} ${state} ${reason}`}>
             <Group justify="space-between" gap={6}>
               <span>
-                <strong>{state}</strong> {reason !== state && reason}
+                <strong>{formatReason(state)}</strong> {reason !== state && reason}
               </span>
               <span>
                 <Moment ms={atMs} />

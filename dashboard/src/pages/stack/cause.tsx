@@ -1,4 +1,5 @@
 // Why a stack fails: what last changed it, and what its containers and their health checks report.
+
 import { Anchor } from '@mantine/core';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
@@ -6,6 +7,7 @@ import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import type { CommitSummary } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
+import type { RunRecord } from '../../../../src/core/status/event.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
@@ -59,6 +61,10 @@ export const HealthCheckOutput = ({ text }: { readonly text: string }) => (
   <ContainerOutput title="Health check output" text={text} />
 );
 
+export const KeptLog = ({ log: { service, lines } }: { readonly log: NonNullable<RunRecord['log']> }) => (
+  <ContainerOutput title={`Last output of ${service}`} text={lines.join('\n')} />
+);
+
 export const formatRestarts = (count: number): string => `restarted ${plural(count, 'time')}`;
 
 function listSymptoms({ state, health, exitCode, error }: ServiceInstance): readonly string[] {
@@ -82,7 +88,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
   const deployed = isFailing && !(pendingChange && status.attempt?.touched) ? change : null;
   const healthCheck =
     failing.find((instance) => instance.healthCheck)?.healthCheck ?? (isFailing && status.lastRun?.healthCheck);
-  if (!pendingChange && !deployed && failing.length === 0) return null;
+  if (!pendingChange && !deployed && failing.length === 0 && !status.keptLog) return null;
   return (
     <div className="cause">
       <dl className="field-list">
@@ -114,6 +120,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
         ))}
       </dl>
       {healthCheck && <HealthCheckOutput text={healthCheck} />}
+      {status.keptLog && <KeptLog log={status.keptLog} />}
     </div>
   );
 }

@@ -13,7 +13,9 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { Commit, HealthCheckOutput } from './cause.tsx';
+import { formatTrigger, shortenIds } from '../../status/labels.ts';
+import { Commit, HealthCheckOutput, KeptLog } from './cause.tsx';
+import { type Attempts, foldRuns } from './fold-runs.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
@@ -43,10 +45,11 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
         ) : (
           <Panel title="History">
             <ol className="row-list history" aria-label="Runs">
-              {runs.map((run) => (
+              {foldRuns(runs).map(([run, ...earlier]) => (
                 <Run
-                  key={run.id}
-                  run={run}
+                  key={(earlier.at(-1) ?? run).id}
+                  attempts={[run, ...earlier]}
+                  isCutOff={runs.length === limit && earlier.at(-1) === runs.at(-1)}
                   onRollBack={
                     canReturnTo(run) ? () => actions.propose({ action: 'rollback', to: run.revision }) : undefined
                   }
@@ -65,8 +68,21 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
   );
 }
 
-function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBack: (() => void) | undefined }) {
-  const { stack, operation, trigger, revision, startedAtMs, endedAtMs, outcome, message, changes, hooks = [] } = run;
+const formatMessage = (message: string): string => shortenIds(message).split('\n').map(cleanLogLine).join('\n');
+
+interface RunProps {
+  readonly attempts: Attempts;
+  /** Whether older attempts may not have been loaded. */
+  readonly isCutOff: boolean;
+  readonly onRollBack: (() => void) | undefined;
+}
+
+function Run({ attempts, isCutOff, onRollBack }: RunProps) {
+  const [run] = attempts;
+  const { stack, operation, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
+  // A retry finds only the changes that the first attempt has left.
+  const { trigger, changes } = attempts.at(-1) ?? run;
+  const log = attempts.find((attempt) => attempt.log)?.log;
   return (
     <li>
       <span className="history-outcome">
@@ -76,8 +92,9 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
         <div className="history-title">
           <b>{operation}</b>
           {revision && revision !== run.commit?.id && <CommitId id={revision} />}
-          <span className="dimmed grow">
-            {runsHooksOnCopy(run) && 'on a copy, '}trigger: {trigger}
+          <span className="dimmed grow" title={trigger}>
+            {runsHooksOnCopy(run) && 'on a copy, '}
+            {formatTrigger(trigger)}
           </span>
           <span className="dimmed">
             <RelativeTime ms={startedAtMs} />
@@ -91,15 +108,16 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
         )}
         {message && (
           <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
-            {message.split('\n').map(cleanLogLine).join('\n')}
+            {formatMessage(message)}
           </div>
         )}
         {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}
+        {log && !run.rehearsal && <KeptLog log={log} />}
         {run.rehearsal && <RehearsalDetails rehearsal={run.rehearsal} />}
         {changes.length > 0 && (
           <ul className="plain-list dimmed">
             {[...new Set(changes)].map((change) => (
-              <li key={change}>{change}</li>
+              <li key={change}>{shortenIds(change)}</li>
             ))}
           </ul>
         )}
@@ -116,6 +134,19 @@ function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBac
               );
             })}
           </div>
+        )}
+        {attempts.length > 1 && (
+          <details className="history-attempts">
+            <summary>{`${isCutOff ? 'At least ' : ''}${attempts.length} attempts`}</summary>
+            <ul className="plain-list dimmed">
+              {attempts.map((attempt) => (
+                <li key={attempt.id}>
+                  <RelativeTime ms={attempt.startedAtMs} />, {formatTrigger(attempt.trigger)}
+                  {attempt.message !== message && `: ${formatMessage(attempt.message)}`}
+                </li>
+              ))}
+            </ul>
+          </details>
         )}
         {onRollBack && (
           <div>

@@ -1,5 +1,5 @@
 // Shows the plan of a rollback, and confirms exactly that plan.
-import { Text } from '@mantine/core';
+import { Checkbox, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { useId } from 'react';
 import type { RollbackPlan } from '../../../../src/app/deployments/rollback-plan.ts';
@@ -32,7 +32,7 @@ export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) 
       confirm="Roll back"
       isWide
       onClose={() => propose(null)}
-      onSubmit={plan && (() => run('rollback', { to, digest: plan.digest }))}
+      onSubmit={plan && ((form) => run('rollback', { to, digest: plan.digest, hold: form.has('hold') }))}
     >
       {plan ? (
         <Plan {...plan} />
@@ -45,7 +45,7 @@ export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) 
   );
 }
 
-function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, hold }: RollbackPlan) {
+function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, hold, closedWindow }: RollbackPlan) {
   return (
     <>
       <dl className="field-list">
@@ -68,12 +68,18 @@ function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, h
           It rolls back once it is resumed.
         </Banner>
       )}
+      {closedWindow && (
+        <Banner tone="warn" title="The deploy window is closed">
+          {closedWindow}
+        </Banner>
+      )}
       <Changes changes={diff.changes} untouched={diff.untouched} warnings={diff.warnings} />
       <DueHooks hooks={hooks} />
       <Text size="sm">
         <b>A rollback does not bring back data.</b> It lasts until the stack changes in git or is resumed.
         {replacesImages && ' The images that it leaves are skipped until that resume.'}
       </Text>
+      <Checkbox name="hold" label="Hold this version until the stack is resumed, even if it changes in git" />
     </>
   );
 }

@@ -15,6 +15,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
+import { formatReason, shortenIds } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import { formatRestarts, HealthCheckOutput } from './cause.tsx';
 import { type TabProps, useServices } from './queries.ts';
@@ -201,8 +202,8 @@ export function ServicesTab({ stack, status: { conditions }, actions }: TabProps
               <li key={type}>
                 <b>{type}</b>
                 <span>{status}</span>
-                <span>{reason}</span>
-                <span className="dimmed grow">{message}</span>
+                <span title={reason}>{formatReason(reason)}</span>
+                <span className="dimmed grow">{shortenIds(message)}</span>
                 <span className="dimmed">
                   <RelativeTime ms={sinceMs} />
                 </span>

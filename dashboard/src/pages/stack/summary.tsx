@@ -13,6 +13,7 @@ import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
+import { formatReason, shortenIds } from '../../status/labels.ts';
 import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
@@ -59,11 +60,11 @@ function ProblemBanner({
   return (
     <Banner
       tone={TONES[level]}
-      title={isRetrying ? `${reason}, retrying automatically` : reason}
+      title={isRetrying ? `${formatReason(reason)}, retrying automatically` : formatReason(reason)}
       action={tab && <BannerLink href={stackHref(stack, tab)}>Show {tab}</BannerLink>}
     >
       <div>
-        {message} {/* A screen reader would read the alert again whenever the age changes. */}
+        {shortenIds(message)} {/* A screen reader would read the alert again whenever the age changes. */}
         <span className="dimmed" aria-live="off">
           (<RelativeTime ms={sinceMs} />)
         </span>
@@ -141,7 +142,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             tone="paused"
             title={`${service ? `Service ${service}` : 'The stack'} is ${kind}`}
           >
-            {reason}
+            {shortenIds(reason)}
           </Banner>
         ))}
       {status.leftBehind && (

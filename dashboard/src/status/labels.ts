@@ -1,0 +1,70 @@
+// Plain words for the controller's reasons, triggers and IDs.
+import type { DeployedImage } from '../../../src/core/images/deployed-images.ts';
+import type { EventReason } from '../../../src/core/status/event.ts';
+
+/** Only the reasons that stay unclear when their name is split into words. */
+const REASONS: Partial<Record<EventReason, string>> = {
+  Progressing: 'Deploying',
+  InvalidSpec: 'Invalid configuration',
+  RenderFailed: 'Missing value or template error',
+  DependencyNotReady: 'Waiting for another stack',
+  EngineUnreachable: 'Docker unreachable',
+  EngineRecovered: 'Docker reachable again',
+  SourceUnreachable: 'Git unreachable',
+  SourceRecovered: 'Following git again',
+  ImageMissing: 'Image unavailable',
+  CrashLoop: 'Crashing',
+  OneShotFailed: 'One-shot service failed',
+  SettleTimeout: 'Not stable in time',
+  OutsideWindow: 'Waiting for a deploy window',
+  PruneGuarded: 'Removal needs confirmation',
+  NotVerified: 'Commit not verified',
+  Held: 'On hold',
+};
+
+export function formatReason(reason: string): string {
+  const words = reason.replace(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+  return REASONS[reason as EventReason] ?? words;
+}
+
+const TRIGGERS: readonly (readonly [RegExp, string])[] = [
+  [/^api:(.+)/, 'requested by $1'],
+  [/^cli:(.+)/, 'run by $1'],
+  [/^(?:cli|nudge|prune)$/, 'from the command line'],
+  [/^rollback$/, 'after a failed deploy'],
+  [/^new image$/, 'for a new image'],
+  [/^webhook$/, 'after a push, by webhook'],
+  [/^(?:push|poll|new revision)$/, 'after a push'],
+  [/^pull-request$/, 'for a pull request'],
+  [/^(?:request|restore)\b.*/, 'for a signed request'],
+  [/^host file changed$/, 'after a host file changed'],
+  [/^provider (.+) is ready$/, 'once $1 was ready'],
+  [/^(?:hook|deploy)$/, 'as part of a deploy'],
+  [/^retry$/, 'retried automatically'],
+  [/^schedule$/, 'on schedule'],
+  [/^start$/, 'when the controller started'],
+  [/^engine connected$/, 'when Docker was reachable again'],
+  [/^(?:engine|swarm|health)\b.*/, 'after a container changed'],
+];
+
+/** A run may have several triggers. The first in the table explains it best. */
+export function formatTrigger(trigger: string): string {
+  for (const [pattern, label] of TRIGGERS) {
+    const match = trigger.split(', ').find((part) => pattern.test(part));
+    if (match !== undefined) return match.replace(pattern, label);
+  }
+  return trigger;
+}
+
+/** Abbreviates the IDs of archives and images, except in quoted commands and in paths, which must work as shown. */
+export const shortenIds = (text: string): string =>
+  text.replace(
+    /`[^`\n]+`|(?<![\w/]|volume )([0-9a-f]{12})[0-9a-f]{52}(?![\w/])/g,
+    (whole, start?: string) => start ?? whole,
+  );
+
+/** A tag such as `main` names no version, so it gets the start of the digest. */
+export function formatVersion({ image, digest }: DeployedImage): string {
+  const name = image.replace(/@.*/, '').replace(/^.*\//, '');
+  return digest === undefined || /:.*\d/.test(name) ? name : `${name}@${digest.slice(0, 7)}`;
+}
