@@ -263,7 +263,13 @@ export class Controller {
       ...(pullRequests ? [poll(clock, OUTCOME_CHECK_MS, signal, () => pullRequests.runIfOutcomeChanged())] : []),
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
-      watchTriggers(this.#scope, this.#deploys, (trigger) => this.#refresh(trigger)),
+      // A rollback or a resume changes what the open pull requests would do.
+      watchTriggers(
+        this.#scope,
+        this.#deploys,
+        (trigger) => this.#refresh(trigger),
+        () => void pullRequests?.run(),
+      ),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(revision.snapshot)),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]

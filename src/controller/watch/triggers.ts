@@ -12,6 +12,7 @@ export async function watchTriggers(
   { deps, revision, queue, reporter, stop }: ControllerScope,
   deploys: ActiveDeploys,
   refresh: (trigger: string) => Promise<void>,
+  onStateChanged: () => void = () => {},
 ): Promise<void> {
   const stored = deps.state.openReconcileTriggers();
   const { clock } = deps;
@@ -41,6 +42,7 @@ export async function watchTriggers(
         queue.add(name, trigger.by ?? 'nudge');
       }
       stored.acknowledge(trigger, clock.nowMs());
+      if (!trigger.fetch) onStateChanged();
     }
   }
 }
