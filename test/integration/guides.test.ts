@@ -2,9 +2,9 @@
 // guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
 
 import { beforeAll, describe, expect, it } from 'vitest';
-import { until } from '../e2e/fleet.ts';
 import { ensurePostgresImages } from './app-images/postgres-images.ts';
-import { findDifference, readSteps, type Step } from './guides/steps.ts';
+import { performStep } from './guides/perform-step.ts';
+import { findDifference, readSteps } from './guides/steps.ts';
 import { Terminal } from './guides/terminal.ts';
 
 const TRIAL = 'getting-started.md#Create a trial repository';
@@ -27,22 +27,6 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/deploy-from-an-apps-repository.md'],
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
-
-/** These only read, so they are repeated while a controller or a server catches up, as a reader would do. */
-const REPEATABLE = /^(?:windlass events|curl)\b/;
-
-async function performStep(terminal: Terminal, step: Step): Promise<void> {
-  if ('path' in step) return expect((await terminal.save(step.path, step.text)).exitCode).toBe(0);
-  const attempt = async () => {
-    const { exitCode, output } = await terminal.run(step.command);
-    return { exitCode, output, difference: findDifference(step.shown, output) };
-  };
-  const { output, ...result } = await until(
-    attempt,
-    ({ difference }) => difference === undefined || !REPEATABLE.test(step.command),
-  );
-  expect(result, `$ ${step.command}\n${output}`).toEqual({ exitCode: step.exitCode, difference: undefined });
-}
 
 describe('a reader can follow', () => {
   beforeAll(ensurePostgresImages, 900_000);

@@ -184,6 +184,8 @@ describe.each(sweep(['merge', 'rebase', 'squash'], ['rebase']))('merged with %s'
     const pull = await findOpenPull();
     const pending = await waitForReport(pull, 'pending', /2 more approvals/);
     for (const fact of [archive, `${STACK}_data`, `windlass approve ${id} --push`]) expect(pending).toContain(fact);
+    const listed = JSON.parse(await runOnHost('requests', '-o', 'json'));
+    expect(listed).toContainEqual(expect.objectContaining({ id, isUnmerged: true, pullRequest: pull.number }));
     await repository.api('POST', `/pulls/${pull.number}/reviews`, { event: 'APPROVED' });
     const early = repository.api('POST', `/pulls/${pull.number}/merge`, { Do: style });
     await expect(early).rejects.toMatchObject({ status: 405 });

@@ -46,7 +46,7 @@ async function docker(...args: string[]): Promise<string[]> {
 export class Terminal {
   readonly #folder = mkdtempSync(join(tmpdir(), 'wlt-guide-'));
   readonly #home = join(this.#folder, 'home');
-  readonly #prefix = `wlt-${randomBytes(3).toString('hex')}-`;
+  readonly prefix = `wlt-${randomBytes(3).toString('hex')}-`;
   readonly #replacements = new Map(Object.entries(IMAGES));
   readonly #shell: ChildProcessWithoutNullStreams;
   readonly #exitCodes: AsyncIterator<string>;
@@ -82,6 +82,11 @@ export class Terminal {
     return { exitCode: Number(value), output: this.#restore(readFileSync(`${script}.out`, 'utf8')) };
   }
 
+  /** Adds a replacement, such as that of a server's name by its address on loopback. */
+  substitute(printed: string, used: string): void {
+    this.#replacements.set(printed, used);
+  }
+
   save(path: string, text: string): Promise<Result> {
     return this.run(`mkdir -p ${dirname(path)} && cat > ${path} <<'END_OF_FILE'\n${text}END_OF_FILE`);
   }
@@ -89,7 +94,7 @@ export class Terminal {
   async #replace(text: string): Promise<string> {
     for (const [address] of text.matchAll(ADDRESSES))
       if (!this.#replacements.has(address)) this.#replacements.set(address, `127.0.0.1:${await freePort()}`);
-    let replaced = text.replace(STACKS, `${this.#prefix}$&`);
+    let replaced = text.replace(STACKS, `${this.prefix}$&`);
     for (const [printed, used] of this.#replacements) replaced = replaced.replaceAll(printed, used);
     // This fails for an image that the engine lacks, which a deploy would try to pull.
     for (const [, image] of replaced.matchAll(/\bimage: (\S+)/g)) await docker('image', 'inspect', image!);
@@ -97,7 +102,7 @@ export class Terminal {
   }
 
   #restore(output: string): string {
-    let restored = output.replaceAll(this.#prefix, '').replaceAll(this.#home, '/home/anna');
+    let restored = output.replaceAll(this.prefix, '').replaceAll(this.#home, '/home/anna');
     for (const [printed, used] of this.#replacements) restored = restored.replaceAll(used, printed);
     return restored;
   }
@@ -112,7 +117,7 @@ export class Terminal {
       ['network', '-q', '-f'],
       ['volume', '-q', '-f'],
     ] as const) {
-      const ids = await docker(kind, 'ls', list, '--filter', `name=${this.#prefix}`);
+      const ids = await docker(kind, 'ls', list, '--filter', `name=${this.prefix}`);
       if (ids.length > 0) await docker(kind, 'rm', remove, ...ids);
     }
     rmSync(this.#folder, { recursive: true, force: true });
