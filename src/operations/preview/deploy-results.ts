@@ -31,6 +31,8 @@ export interface DeployResult {
   readonly stack: string;
   readonly outcome: 'succeeded' | 'failed' | 'waiting' | 'rolled back' | 'superseded';
   readonly detail: string;
+  /** Set if a later commit changed the stack before this change was deployed, so that it never will be. */
+  readonly isSuperseded?: true;
 }
 
 export interface MergedChange {
@@ -100,7 +102,8 @@ async function findResult(
   if (since === 'same')
     return effect === 'removed' ? findRemovalResult(input, name) : findCurrentResult(input, name, commit);
   const past = await findPastResult(input, name, commit);
-  return since === 'unknown' && past.outcome === 'superseded' ? WAITING : past;
+  if (since === 'unknown') return past.outcome === 'superseded' ? WAITING : past;
+  return past.outcome === 'failed' || past.outcome === 'superseded' ? { ...past, isSuperseded: true } : past;
 }
 
 type Result = Omit<DeployResult, 'stack'>;

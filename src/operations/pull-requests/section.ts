@@ -38,7 +38,7 @@ export interface Section {
   readonly description: string;
   /** Keeps following a merged pull request although `state` is not pending, because the outcome can still change. */
   readonly isProvisional?: boolean;
-  /** Set if a later commit has replaced a part of the change, so that `state` says nothing about that part. */
+  /** Set if a later commit has replaced a part of the change that was never deployed. */
   readonly isSuperseded?: boolean;
   /** Set if an error that may pass kept the section from being made. */
   readonly isIncomplete?: boolean;

@@ -122,7 +122,7 @@ async function describeDeploy(input: SectionInput, change: MergedChange): Promis
     ]),
     state: hasFailed ? 'failure' : count('waiting') > 0 ? 'pending' : 'success',
     description,
-    ...(count('superseded') > 0 && { isSuperseded: true }),
+    ...(results.some(({ isSuperseded }) => isSuperseded) && { isSuperseded: true }),
     // A failed deploy is retried or rolled back.
     isProvisional: count('failed') + count('waiting') > 0,
   };
