@@ -85,6 +85,13 @@ it('does not reject a fix that is pushed while the local command waits for its c
   expect(sim.deps.state.stack.rollbacks.get('shop')).toBeNull();
 });
 
+it('passes --hold on with --server', async () => {
+  const { sim, server } = await serveVersions();
+  const env = { WINDLASS_SERVER: server.url, WINDLASS_API_TOKEN: OPERATOR_TOKEN };
+  expect((await windlass(null, ['rollback', 'shop', '--hold', '--yes'], { env })).code).toBe(0);
+  expect(sim.deps.state.stack.rollbacks.get('shop')).toMatchObject({ isHeld: true });
+});
+
 it('returns only to commits that were deployed, and needs a digest', async () => {
   const { sim, get, post, push, commits } = await serveVersions();
   const skipped = push(4);

@@ -1,7 +1,7 @@
 // Sorts and filters the overview's rows.
 import type { StackSummary } from '../../../../src/app/stacks/status.ts';
 import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
-import { describeStack, GROUPS, HEALTH, type StackState, SYNC } from '../../status/stack-status.ts';
+import { describeStack, findCondition, GROUPS, HEALTH, type StackState, SYNC } from '../../status/stack-status.ts';
 
 export interface StackRow extends StackState {
   readonly stack: StackSummary;
@@ -60,5 +60,7 @@ const MIN_COMMIT_LENGTH = 6;
 
 function matchesWord({ stack, group, label, message }: StackRow, word: string): boolean {
   if (word.length >= MIN_COMMIT_LENGTH && stack.revision?.startsWith(word)) return true;
-  return `${stack.name} ${group === 'ready' ? '' : `${label} ${message}`}`.toLowerCase().includes(word);
+  // Alerts and the CLI give the reason's own name.
+  const reason = findCondition(stack, 'Ready')?.reason ?? '';
+  return `${stack.name} ${group === 'ready' ? '' : `${label} ${reason} ${message}`}`.toLowerCase().includes(word);
 }
