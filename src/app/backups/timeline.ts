@@ -3,6 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireStack } from '../stacks/lookup.ts';
@@ -25,8 +26,10 @@ export interface StackTimeline {
   readonly isDeployed: boolean;
   readonly status: BackupStatus | null;
   readonly lastDrill: LastDrill | null;
-  /** A cron expression in UTC. */
+  /** A cron expression. */
   readonly drillSchedule: string | null;
+  /** Absent for UTC. */
+  readonly drillTimezone?: string;
   /** The newest archives, newest first. */
   readonly archives: readonly ArchiveSummary[];
   readonly archiveCount: number;
@@ -70,12 +73,17 @@ export async function listTimelines(
     isDeployed: deployed.has(stack),
     status: getBackupStatus(ctx, stack),
     lastDrill: state.stack.lastDrills.get(stack),
-    drillSchedule: state.stack.drillSchedules.get(stack)?.schedule ?? null,
+    ...describeDrills(ctx, stack),
     archives: archives.get(stack)?.slice(0, limit) ?? [],
     archiveCount: archives.get(stack)?.length ?? 0,
     runs: (runs.get(stack) ?? []).flatMap((run) => toBackupRun(run, archives.get(stack) ?? [])).slice(0, limit),
   }));
   return { stacks, otherArchives: archives.get(null)?.slice(0, MAX_ENTRIES.oneStack) ?? [], fault };
+}
+
+function describeDrills(ctx: OperationContext, stack: string): Pick<StackTimeline, 'drillSchedule' | 'drillTimezone'> {
+  const { schedule = null, timezone } = getDrillStatus(ctx, stack) ?? {};
+  return { drillSchedule: schedule, ...(timezone && { drillTimezone: timezone }) };
 }
 
 function toBackupRun(run: RunRecord, archives: readonly ArchiveSummary[]): BackupRun[] {

@@ -8,6 +8,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
+import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
 import { formatHealthCheck, formatKeptLog } from './fault.ts';
@@ -158,9 +159,12 @@ function formatSwarm(io: Painter, { services, error }: SwarmStatus): [string, st
 
 export const formatElapsed = (ms: number): string => (ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : formatAge(ms));
 
+const formatTiming = ({ schedule, timezone = 'UTC', nextMs }: ScheduleStatus): string =>
+  `${schedule} ${timezone}${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`;
+
 function formatDrill(
   io: Painter,
-  { schedule, nextMs, last, verified }: NonNullable<StackStatus['drill']>,
+  { last, verified, ...timing }: NonNullable<StackStatus['drill']>,
   nowMs: number,
 ): [string, string][] {
   const rows: [string, string][] = [];
@@ -170,17 +174,13 @@ function formatDrill(
   } else rows.push(['drill', io.paint('yellow', 'none yet')]);
   if (verified && verified.archive !== last?.archive)
     rows.push(['verified', `${verified.archive.slice(0, 12)}, ${formatAge(nowMs - verified.atMs)} ago`]);
-  if (schedule !== null)
-    rows.push([
-      'drills',
-      `${schedule} UTC${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`,
-    ]);
+  if (timing.schedule !== null) rows.push(['drills', formatTiming(timing)]);
   return rows;
 }
 
 function formatBackup(
   io: Painter,
-  { schedule, nextMs, last, failing, overdueSinceMs }: NonNullable<StackStatus['backup']>,
+  { last, failing, overdueSinceMs, ...timing }: NonNullable<StackStatus['backup']>,
   nowMs: number,
 ): [string, string][] {
   const rows: [string, string][] = [];
@@ -190,11 +190,7 @@ function formatBackup(
       `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
-  if (schedule !== null)
-    rows.push([
-      'schedule',
-      `${schedule} UTC${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`,
-    ]);
+  if (timing.schedule !== null) rows.push(['schedule', formatTiming(timing)]);
   if (last?.partial)
     rows.push(['partial', io.paint('yellow', 'some data is left out; see `windlass backups coverage`')]);
   if (overdueSinceMs !== null)

@@ -8,7 +8,7 @@ import type { Backup } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
 import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
-import { nextRunMs } from '../status/schedule.ts';
+import { nextRunMs, type Schedule } from '../status/schedule.ts';
 import { readBackupSettings } from './setting-changes.ts';
 
 type Settings = Partial<Backup>;
@@ -22,18 +22,18 @@ export interface BackedUpStack {
 const KEEP_COUNTS = ['last', 'daily', 'weekly', 'monthly'] as const;
 const COMPARED_RUNS = 30;
 
-/** A fixed start keeps the result the same from day to day. */
-function findLongestGapMs(schedule: string): number {
+/** A fixed start and time zone keep the result the same from day to day. */
+function findLongestGapMs(schedule: Schedule): number {
   let longestMs = 0;
-  let runMs = nextRunMs(schedule, 0) ?? 0;
+  let runMs = nextRunMs(schedule, 0, 'UTC') ?? 0;
   for (let count = 0; count < COMPARED_RUNS; count++) {
-    const nextMs = nextRunMs(schedule, runMs) ?? runMs;
+    const nextMs = nextRunMs(schedule, runMs, 'UTC') ?? runMs;
     [longestMs, runMs] = [Math.max(longestMs, nextMs - runMs), nextMs];
   }
   return longestMs;
 }
 
-function compareSchedules(what: string, before: string | undefined, after: string | undefined): readonly string[] {
+function compareSchedules(what: string, before: Schedule | undefined, after: Schedule | undefined): readonly string[] {
   if (before === undefined || before === after) return [];
   if (after === undefined) return [`scheduled ${what} end`];
   return findLongestGapMs(after) > findLongestGapMs(before) ? [`${what} become less frequent`] : [];

@@ -59,7 +59,7 @@ function* readFleetDocument(ctx: LoadContext): Reading<void> {
   ctx.diagnostics.push(...fleet.diagnostics, ...checkFleetNodes(ctx, fleet));
   const imageSchedule = fleet.value?.defaults?.imageUpdates?.schedule;
   if (imageSchedule)
-    ctx.diagnostics.push(...checkImageSchedule(imageSchedule, fleet.place(['defaults', 'imageUpdates', 'schedule'])));
+    ctx.diagnostics.push(...checkImageSchedule(imageSchedule, (path) => fleet.place(['defaults', ...path])));
   ctx.diagnostics.push(
     ...checkWindows(fleet.value?.defaults?.windows, (path) => fleet.place(['defaults', 'windows', ...path])),
   );

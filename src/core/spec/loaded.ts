@@ -2,6 +2,7 @@
 
 import type { Listing, TreeEntry } from '../state/listing.ts';
 import type { DeployWindow } from '../status/deploy-window.ts';
+import type { Schedule } from '../status/schedule.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { BackupConfig } from './kinds/backup.ts';
 import type { Job } from './kinds/job.ts';
@@ -121,7 +122,7 @@ export interface LoadedStack {
   /** Only with an overlay on the node: the settings that the Stack document leaves to Compose's defaults. */
   readonly defaultedSettings?: readonly ('name' | 'files')[];
   /** The cron expression for checking the registry for moved tags. Absent unless the stack opted in. */
-  readonly imageSchedule?: string;
+  readonly imageSchedule?: Schedule;
   /** Set if the controller only reports a new image, which then waits for `apply`. */
   readonly onlyNotifiesOfImages?: true;
   /** If null, the controller's timeout applies. */

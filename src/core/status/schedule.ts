@@ -1,4 +1,4 @@
-// Evaluates cron schedules, by default in UTC. However many runs were missed, only one is due.
+// Decides what is due, for jobs, backups, drills and image checks. However many runs were missed, only one is due.
 import { Cron } from 'croner';
 import { getErrorMessage } from '../fault.ts';
 
@@ -8,6 +8,20 @@ export interface ZonedSchedule {
   readonly timezone: string;
 }
 
+/** A schedule as a document declares it. The default time zone is UTC. */
+export type Schedule = string | { readonly cron: string; readonly timezone?: string };
+
+export const toZonedSchedule = (schedule: Schedule): ZonedSchedule =>
+  typeof schedule === 'string' ? { cron: schedule, timezone: 'UTC' } : { timezone: 'UTC', ...schedule };
+
+export function formatSchedule(schedule: Schedule): string {
+  const { cron, timezone } = toZonedSchedule(schedule);
+  return `${cron} ${timezone}`;
+}
+
+export const isSameSchedule = (left: Schedule, right: Schedule): boolean =>
+  formatSchedule(left) === formatSchedule(right);
+
 interface Expression {
   readonly cron: Cron;
   /** The latest results. No run lies between the two times of each, so `nextMs` also answers every time in between. */
@@ -15,6 +29,11 @@ interface Expression {
 }
 
 const expressions = new Map<string, Expression>();
+const offsetFormats = new Map<string, Intl.DateTimeFormat>();
+const DAY_MS = 86_400_000;
+/** Work may wait for other work, and `run --once` starts it only at its next pass. */
+const MAX_GRACE_MS = 60 * 60_000;
+const EVERY_HOUR = /^\S+\s+(?:\*|0-23)(?:\/1)?\s/;
 const MAX_SPANS = 16;
 const MAX_EXPRESSIONS = 1_000;
 
@@ -39,21 +58,78 @@ export function validateSchedule(schedule: string, atMs = 0): string | null {
 }
 
 /** Returns the first run after `afterMs`, or null. Throws for a schedule that `validateSchedule` cannot parse. */
-export function nextRunMs(schedule: string, afterMs: number, timezone = 'UTC'): number | null {
-  const { cron, spans } = parseSchedule(schedule.trim(), timezone);
+export function nextRunMs(
+  schedule: Schedule,
+  afterMs: number,
+  timezone = toZonedSchedule(schedule).timezone,
+): number | null {
+  const text = toZonedSchedule(schedule).cron.trim();
+  const { cron, spans } = parseSchedule(text, timezone);
   const known = spans.find((span) => span.afterMs <= afterMs && afterMs < span.nextMs);
   if (known) return known.nextMs;
-  const nextMs = cron.nextRun(new Date(afterMs))?.getTime() ?? null;
-  // A zone with daylight saving time repeats an hour, in which the rule of the spans may not hold.
-  if (nextMs !== null && timezone === 'UTC' && spans.push({ afterMs, nextMs }) > MAX_SPANS) spans.shift();
+  const nextMs =
+    timezone === 'UTC' ? (cron.nextRun(new Date(afterMs))?.getTime() ?? null) : findLocalRun(text, timezone, afterMs);
+  if (nextMs !== null && spans.push({ afterMs, nextMs }) > MAX_SPANS) spans.shift();
   return nextMs;
+}
+
+/**
+ * Matches the expression against the local clock. A time that daylight saving skips runs as much later as the clock
+ * jumped. A time that it repeats runs once, unless the expression names every hour.
+ */
+function findLocalRun(cron: string, timezone: string, afterMs: number): number | null {
+  const listOffsets = (atMs: number) => [readOffsetMs(timezone, atMs - DAY_MS), readOffsetMs(timezone, atMs + DAY_MS)];
+  const runs = [...new Set(listOffsets(afterMs))].flatMap((offsetMs) => {
+    for (let localMs = nextRunMs(cron, afterMs + offsetMs); localMs !== null; localMs = nextRunMs(cron, localMs)) {
+      const shownMs = localMs;
+      const candidates = listOffsets(shownMs).map((nearMs) => shownMs - nearMs);
+      const real = candidates.filter((atMs) => atMs + readOffsetMs(timezone, atMs) === shownMs);
+      const moments = EVERY_HOUR.test(cron) ? real : [...real, ...candidates].slice(0, 1);
+      const runMs = moments.find((atMs) => atMs > afterMs);
+      if (runMs !== undefined) return runMs;
+    }
+    return [];
+  });
+  return runs.length === 0 ? null : Math.min(...runs);
+}
+
+function readOffsetMs(timeZone: string, atMs: number): number {
+  const format = offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+  offsetFormats.set(timeZone, format);
+  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(format.format(atMs)) ?? [];
+  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
 }
 
 /**
  * Whether a scheduled time has passed since `lastMs`, which is the last run or else when the schedule was first seen.
  */
-export function isDue(schedule: string, lastMs: number, nowMs: number): boolean {
+export function isDue(schedule: Schedule, lastMs: number, nowMs: number): boolean {
   // Setting the clock back must not postpone the next run.
   const next = nextRunMs(schedule, Math.min(lastMs, nowMs));
   return next !== null && next <= nowMs;
+}
+
+/**
+ * Returns the scheduled time that is overdue, or null. The grace period ends at the following scheduled time or after an
+ * hour, plus the time that a run takes.
+ */
+export function findMissedRun(schedule: Schedule, lastMs: number, durationMs: number, nowMs: number): number | null {
+  const dueMs = nextRunMs(schedule, lastMs);
+  if (dueMs === null) return null;
+  const graceEndMs = Math.min(nextRunMs(schedule, dueMs) ?? Number.POSITIVE_INFINITY, dueMs + MAX_GRACE_MS);
+  return nowMs > graceEndMs + durationMs ? dueMs : null;
+}
+
+export interface ScheduleStatus {
+  /** The cron expression, or null if no schedule is recorded. */
+  readonly schedule: string | null;
+  /** Absent for UTC. */
+  readonly timezone?: string;
+  readonly nextMs: number | null;
+}
+
+export function describeSchedule(schedule: Schedule | undefined, nowMs: number): ScheduleStatus {
+  if (schedule === undefined) return { schedule: null, nextMs: null };
+  const { cron, timezone } = toZonedSchedule(schedule);
+  return { schedule: cron, ...(timezone !== 'UTC' && { timezone }), nextMs: nextRunMs(schedule, nowMs) };
 }

@@ -4,6 +4,7 @@ import { canonicalText } from '../../core/archive/canonical-json.ts';
 import { changeRetention, GRACE_PERIOD_MS } from '../../core/archive/retention-change.ts';
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import { formatInstant } from '../../core/spec/kinds/request.ts';
+import { toZonedSchedule } from '../../core/status/schedule.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -16,7 +17,7 @@ export function recordRetention(
 ): void {
   const { state, clock } = deps;
   const history = state.archive.retention.get(stack);
-  const next = schedule === undefined || keep === undefined ? null : { schedule, keep };
+  const next = schedule === undefined || keep === undefined ? null : { schedule: toZonedSchedule(schedule).cron, keep };
   if (history !== null && canonicalText(history.current) === canonicalText(next)) return;
   const { isTighter, ...changed } = changeRetention(history, next, clock.nowMs());
   // The event comes first, so that a crash repeats it instead of losing it.

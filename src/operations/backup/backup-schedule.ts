@@ -2,8 +2,14 @@
 
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
-import { findMissedBackup } from '../../core/status/backup-health.ts';
-import { isDue, nextRunMs } from '../../core/status/schedule.ts';
+import {
+  describeSchedule,
+  findMissedRun,
+  isDue,
+  isSameSchedule,
+  type Schedule,
+  type ScheduleStatus,
+} from '../../core/status/schedule.ts';
 import { findInInventory, isInInventory } from '../../state/inventory.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
@@ -14,14 +20,11 @@ import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findBackupSubject } from './backup-subject.ts';
 
-export interface BackupStatus {
+export interface BackupStatus extends ScheduleStatus {
   /** The first that applies. `pending` means that the first backup is not due yet. */
   readonly state: 'failing' | 'overdue' | 'pending' | 'partial' | 'ok';
   /** The scheduled time that was missed, or null if no backup is overdue. */
   readonly overdueSinceMs: number | null;
-  /** The cron expression in UTC, or null if no controller has recorded a schedule. */
-  readonly schedule: string | null;
-  readonly nextMs: number | null;
   readonly last: (LastBackup & { readonly readAtMs: number | null; readonly verifiedAtMs: number | null }) | null;
   readonly failing: FailingBackup | null;
 }
@@ -30,7 +33,7 @@ export interface BackupStatus {
  * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
  * moved one that git still declares on its old node.
  */
-async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<string | null> {
+async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<Schedule | null> {
   const declared = snapshot.fleet.stacks.get(name);
   if (declared) {
     const { schedule } = getBackupSettings(declared);
@@ -63,7 +66,7 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
     return false;
   }
   const nowMs = clock.nowMs();
-  if (stored?.schedule !== schedule) {
+  if (!stored || !isSameSchedule(stored.schedule, schedule)) {
     stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs };
     state.stack.backupSchedules.put(name, stored);
   }
@@ -103,10 +106,9 @@ export function getBackupStatus(
   const last = deps.state.stack.lastBackups.get(name);
   const failing = deps.state.stack.backupFailures.get(name);
   const stored = deps.state.stack.backupSchedules.get(name) ?? declared;
-  const schedule = stored?.schedule ?? null;
-  if (last === null && failing === null && schedule === null) return null;
+  if (last === null && failing === null && !stored) return null;
   const missedMs = stored
-    ? findMissedBackup(stored.schedule, last?.atMs ?? stored.sinceMs, last?.durationMs ?? 0, deps.clock.nowMs())
+    ? findMissedRun(stored.schedule, last?.atMs ?? stored.sinceMs, last?.durationMs ?? 0, deps.clock.nowMs())
     : null;
   // A backup holds the lease exclusively, and the first one may take hours.
   const isRunning = () =>
@@ -117,8 +119,7 @@ export function getBackupStatus(
   return {
     state: failing ? 'failing' : overdueSinceMs === null ? lastState : 'overdue',
     overdueSinceMs,
-    schedule,
-    nextMs: schedule === null ? null : nextRunMs(schedule, deps.clock.nowMs()),
+    ...describeSchedule(stored?.schedule, deps.clock.nowMs()),
     last: last && {
       ...last,
       readAtMs: deps.state.archive.verifiedAtMs.get(last.archive),

@@ -1,5 +1,6 @@
 // The stored schedules, progress and results of backups and their replication.
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import type { Schedule } from '../../core/status/schedule.ts';
 
 export interface BackupResult {
   /** The archive ID. */
@@ -41,7 +42,7 @@ export interface FailingBackup {
 
 /** The schedule that a controller last read from git. */
 export interface StoredBackupSchedule {
-  readonly schedule: string;
+  readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
 }

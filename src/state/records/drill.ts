@@ -1,4 +1,5 @@
 // The stored schedules, progress and results of drills.
+import type { Schedule } from '../../core/status/schedule.ts';
 
 /** Stored as `drilling/<id>` before a drill or rehearsal changes anything, and deleted after its cleanup. */
 export interface ActiveDrillRecord {
@@ -31,7 +32,7 @@ export interface LastDrill {
 
 /** The schedule that a controller last read from git. */
 export interface StoredDrillSchedule {
-  readonly schedule: string;
+  readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
   readonly failures: number;

@@ -99,8 +99,12 @@ function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pi
   );
 }
 
-function Schedules({ timeline: { status, lastDrill, drillSchedule } }: { readonly timeline: StackTimeline }) {
-  const formatSchedule = (schedule: string | null | undefined) =>
+function Schedules({
+  timeline: { status, lastDrill, drillSchedule, drillTimezone },
+}: {
+  readonly timeline: StackTimeline;
+}) {
+  const formatSchedule = (schedule: string | null | undefined, timezone = 'UTC') =>
     schedule ? (
       <>
         <span className="mono">{schedule}</span> in UTC
@@ -112,10 +116,10 @@ function Schedules({ timeline: { status, lastDrill, drillSchedule } }: { readonl
     <Facts
       facts={[
         ['Last backup', status?.last ? <Moment key="last" ms={status.last.atMs} /> : 'Never'],
-        ['Schedule', formatSchedule(status?.schedule)],
+        ['Schedule', formatSchedule(status?.schedule, status?.timezone)],
         ['Next backup', status?.nextMs && <Moment key="next" ms={status.nextMs} />],
         ['Last drill', <LastDrill key="drill" drill={lastDrill} />],
-        ['Drill schedule', formatSchedule(drillSchedule)],
+        ['Drill schedule', formatSchedule(drillSchedule, drillTimezone)],
       ]}
     />
   );

@@ -1,8 +1,8 @@
 // The schema of an app's backup.yaml, its validation, and how it merges with a stack's backup settings.
 import { type Static, Type } from 'typebox';
-import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
+import { checkSchedule } from '../validate/check-schedule.ts';
 import { documentHeader, strict } from './common.ts';
 import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
@@ -59,22 +59,10 @@ export function checkBackupSchedules(
   settings: BackupConfig,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {
-  const diagnostics: Diagnostic[] = [];
-  const checkSchedule = (schedule: string | undefined, path: readonly string[]): void => {
-    const problem = schedule === undefined ? null : validateSchedule(schedule);
-    if (problem !== null)
-      diagnostics.push({
-        severity: 'error',
-        code: 'SPEC_INVALID',
-        summary: `wrong value for \`${path.join('.')}\``,
-        detail: `${problem}; found ${schedule}`,
-        help: 'use five fields in UTC: minute, hour, day, month and weekday',
-        place: place(path),
-      });
-  };
-  checkSchedule(settings.schedule, ['schedule']);
-  checkSchedule(settings.drill?.schedule, ['drill', 'schedule']);
-  return diagnostics;
+  return [
+    ...checkSchedule(settings.schedule, ['schedule'], place),
+    ...checkSchedule(settings.drill?.schedule, ['drill', 'schedule'], place),
+  ];
 }
 
 /** Checks what the schema cannot express: valid schedules, and that the named jobs and services exist. */

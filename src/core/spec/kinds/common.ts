@@ -64,6 +64,13 @@ export const Window = Type.Object(
   { ...strict, description: 'a window in which changes are made (`allow`) or frozen (`deny`)' },
 );
 
+export const ZonedCron = Type.Object({ cron: Cron, timezone: Type.Optional(Timezone) }, strict);
+
+export const scheduleOf = (work: string) =>
+  Type.Union([Cron, ZonedCron], {
+    description: `when to ${work}: a cron expression in UTC, or a map of \`cron\` and \`timezone\``,
+  });
+
 export const Port = Type.String({
   pattern: '^[0-9A-Za-z.:\\[\\]/-]{1,100}$',
   description: 'a published port in Compose short syntax such as "8443:8443" or "127.0.0.1:8080:80/tcp"',

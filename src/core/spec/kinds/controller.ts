@@ -2,19 +2,7 @@
 
 import { type Static, Type } from 'typebox';
 import { FORGE_KINDS } from '../../forge/address.ts';
-import {
-  Cron,
-  Duration,
-  documentHeader,
-  mapOf,
-  Name,
-  oneOf,
-  strict,
-  Timeout,
-  Timezone,
-  Url,
-  Window,
-} from './common.ts';
+import { Duration, documentHeader, mapOf, Name, oneOf, scheduleOf, strict, Timeout, Url, Window } from './common.ts';
 import { Heartbeat, Receiver } from './receiver.ts';
 import { HostPath, StackReference } from './stack.ts';
 
@@ -153,14 +141,10 @@ const Node = Type.Object(
   { ...strict, description: 'a Docker engine' },
 );
 
-const Schedule = Type.Union([Cron, Type.Object({ cron: Cron, timezone: Type.Optional(Timezone) }, strict)], {
-  description: 'when to fetch and reconcile: a cron expression in UTC, or a map of `cron` and `timezone`',
-});
-
 const Reconcile = Type.Object(
   {
     interval: Type.Optional(Duration),
-    schedule: Type.Optional(Schedule),
+    schedule: Type.Optional(scheduleOf('fetch and reconcile')),
     concurrency: Type.Optional(
       Type.Integer({
         minimum: 1,

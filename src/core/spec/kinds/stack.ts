@@ -4,7 +4,6 @@ import { type Static, Type } from 'typebox';
 import { DATABASE_KINDS } from '../../databases/recipe.ts';
 import { Version } from './app.ts';
 import {
-  Cron,
   Duration,
   documentHeader,
   Identifier,
@@ -13,9 +12,11 @@ import {
   oneOf,
   Port,
   Service,
+  scheduleOf,
   strict,
   Timestamp,
   Window,
+  ZonedCron,
 } from './common.ts';
 import { actionDefinition, Hooks } from './hooks.ts';
 
@@ -74,10 +75,9 @@ export const stackSettingFields = {
   imageUpdates: Type.Optional(
     Type.Object(
       {
-        schedule: Type.String({
-          minLength: 1,
-          maxLength: 200,
-          description: 'a cron expression of five fields in UTC such as "0 4 * * *", or `never` to override a default',
+        schedule: Type.Union([Type.String({ minLength: 1, maxLength: 200 }), ZonedCron], {
+          description:
+            'a cron expression in UTC such as "0 4 * * *", a map of `cron` and `timezone`, or `never` to override a default',
         }),
         mode: Type.Optional(
           oneOf(['deploy', 'notify'], {
@@ -187,7 +187,7 @@ export const BackupSettings = Type.Object(
         description: 'the external volumes that are backed up and restored, by their key in the Compose file',
       }),
     ),
-    schedule: Type.Optional(Cron),
+    schedule: Type.Optional(scheduleOf('back up')),
     keep: Type.Optional(
       Type.Object(
         {
@@ -199,7 +199,9 @@ export const BackupSettings = Type.Object(
         { ...strict, minProperties: 1, description: 'the retention policy for archives' },
       ),
     ),
-    drill: Type.Optional(Type.Object({ schedule: Cron }, { ...strict, description: 'the schedule of restore drills' })),
+    drill: Type.Optional(
+      Type.Object({ schedule: scheduleOf('drill') }, { ...strict, description: 'the schedule of restore drills' }),
+    ),
     reuse: Type.Optional(
       Type.Boolean({
         description:

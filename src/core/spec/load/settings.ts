@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
-import { validateSchedule } from '../../status/schedule.ts';
+import type { Schedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
 import { checkBackupReferences } from '../kinds/backup.ts';
@@ -10,6 +10,7 @@ import type { Fleet } from '../kinds/fleet.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
 import type { Checked } from '../validate/check-document.ts';
+import { checkSchedule, listScheduleProblems } from '../validate/check-schedule.ts';
 import type { Path } from '../yaml.ts';
 
 /** Raise this when the same input is read differently. */
@@ -72,7 +73,7 @@ export function resolveSettings(
     ...(setting('safeUpdates') === 'when-possible' && { acceptsInconclusive: true as const }),
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
-    ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),
+    ...(imageSchedule && listScheduleProblems(imageSchedule).length === 0 ? { imageSchedule } : {}),
     ...(imageMode === 'notify' ? { onlyNotifiesOfImages: true as const } : {}),
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
     windows: resolveWindows(doc, fleet),
@@ -90,7 +91,7 @@ export function checkSettings(
 ): Diagnostic[] {
   const diagnostics = runtime === 'swarm' ? checkSwarmSettings(doc, checked) : [];
   diagnostics.push(...checkWindows(doc.windows, (path) => checked.place(['windows', ...path])));
-  diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place(['imageUpdates', 'schedule'])));
+  diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place));
   if (doc.backup)
     diagnostics.push(
       ...checkBackupReferences(doc.backup, { jobs, services: null }, (path) => checked.place(['backup', ...path])),
@@ -106,20 +107,8 @@ export function checkSettings(
   return diagnostics;
 }
 
-export function checkImageSchedule(schedule: string | undefined, place: Place): Diagnostic[] {
-  const problem = schedule === undefined || schedule === 'never' ? null : validateSchedule(schedule);
-  if (problem === null) return [];
-  return [
-    {
-      severity: 'error',
-      code: 'SPEC_INVALID',
-      summary: 'wrong value for `imageUpdates.schedule`',
-      detail: `${problem}; found ${schedule}`,
-      help: 'use five fields in UTC (minute, hour, day, month and weekday), or `never`',
-      place,
-    },
-  ];
-}
+export const checkImageSchedule = (schedule: Schedule | undefined, place: (path: Path) => Place): Diagnostic[] =>
+  schedule === 'never' ? [] : checkSchedule(schedule, ['imageUpdates', 'schedule'], place);
 
 const parseWindow = ({
   duration,

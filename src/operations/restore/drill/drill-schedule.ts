@@ -1,16 +1,13 @@
 // Decides when a stack's scheduled drill is due, and reports its drill status from the stored state.
 import type { Fault } from '../../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
-import { isDue, nextRunMs } from '../../../core/status/schedule.ts';
+import { describeSchedule, isDue, isSameSchedule, type ScheduleStatus } from '../../../core/status/schedule.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { getBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 
-export interface DrillStatus {
-  /** The cron expression in UTC, or null if no controller has recorded a schedule. */
-  readonly schedule: string | null;
-  readonly nextMs: number | null;
+export interface DrillStatus extends ScheduleStatus {
   readonly last: LastDrill | null;
   /** The archive and time of the last successful drill. */
   readonly verified: { readonly archive: string; readonly atMs: number } | null;
@@ -31,7 +28,7 @@ export function isDrillDue({ deps }: OperationContext, snapshot: FleetSnapshot, 
     return false;
   }
   const nowMs = clock.nowMs();
-  if (stored?.schedule !== schedule) {
+  if (!stored || !isSameSchedule(stored.schedule, schedule)) {
     stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs, failures: 0, nextMs: 0 };
     state.stack.drillSchedules.put(name, stored);
   }
@@ -54,8 +51,8 @@ export function updateDrillBackoff({ deps }: OperationContext, name: string, fau
 export function getDrillStatus({ deps }: OperationContext, name: string): DrillStatus | null {
   const { state, clock } = deps;
   const last = state.stack.lastDrills.get(name);
-  const schedule = deps.state.stack.drillSchedules.get(name)?.schedule ?? null;
-  if (last === null && schedule === null) return null;
+  const schedule = deps.state.stack.drillSchedules.get(name)?.schedule;
+  if (last === null && schedule === undefined) return null;
   const verified = state.stack.lastPassedDrills.get(name);
-  return { schedule, nextMs: schedule === null ? null : nextRunMs(schedule, clock.nowMs()), last, verified };
+  return { ...describeSchedule(schedule, clock.nowMs()), last, verified };
 }
