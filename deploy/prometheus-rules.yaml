@@ -42,7 +42,7 @@ groups:
       - alert: WindlassStackNotReady
         expr: |
           max without (type, status, reason) (
-            windlass_stack_condition{type="Ready", status!="True", reason!="OutsideWindow"}
+            windlass_stack_condition{type="Ready", status!="True", reason!~"OutsideWindow|WaitingForJob"}
           )
           unless windlass_stack_held == 1
           unless on (instance, node) windlass_node_reachable == 0
@@ -76,6 +76,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The backup of {{ $labels.stack }} is failing or overdue
+
+      - alert: WindlassJobFailing
+        expr: max without (state) (windlass_job_state{state=~"failing|overdue"})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Job {{ $labels.name }} of {{ $labels.stack }} is failing or overdue
 
       - alert: WindlassDrillFailed
         expr: windlass_drill_failed == 1

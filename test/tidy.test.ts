@@ -43,6 +43,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['runtime'],
   ['databases'],
   ['hooks'],
+  ['jobs'],
   ['takeover'],
   ['reconcile'],
   ['lifecycle'],

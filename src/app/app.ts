@@ -48,6 +48,7 @@ import { getStack } from './stacks/details.ts';
 import { followEvents, listEvents } from './stacks/events.ts';
 import { listRuns } from './stacks/history.ts';
 import { resumeStack, suspendStack } from './stacks/holds.ts';
+import { execInService, getJobLog, runJobByHand } from './stacks/jobs.ts';
 import { acknowledgeData } from './stacks/left-behind.ts';
 import { changeRunState, restartServices, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
@@ -85,6 +86,7 @@ export class App {
   readonly stacks;
   readonly deployments;
   readonly hooks;
+  readonly jobs;
   readonly backups;
   readonly requests;
   readonly trust;
@@ -148,6 +150,7 @@ export class App {
       listRuns: expose(ctx, listHookRuns),
       getRun: expose(ctx, getHookRun),
     };
+    this.jobs = { run: expose(ctx, runJobByHand), log: expose(ctx, getJobLog), exec: expose(ctx, execInService) };
     this.backups = {
       create: expose(ctx, thenPublish(backUpStack)),
       createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),

@@ -42,8 +42,8 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
     title: 'Manage stacks and data',
     rows: [
       { names: ['suspend', 'resume'], summary: 'pause or resume deploys and drift repair' },
-      { names: ['stack'], summary: 'start, stop, restart, scale or test a stack' },
-      { names: ['hooks'], summary: 'show and run hooks, and read their logs' },
+      { names: ['stack'], summary: 'start, stop, restart, scale or test a stack, or exec in it' },
+      { names: ['hooks', 'job'], summary: 'run hooks and jobs, and read their logs' },
       'protect',
       { names: ['backup', 'backups'], summary: 'back up stacks; list, verify, copy and prune archives' },
       { names: ['vault'], summary: 'store, read, export and import secrets' },

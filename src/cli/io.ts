@@ -76,6 +76,11 @@ export class Io implements Painter {
     return { input: this.#in, output: this.#err };
   }
 
+  /** For a command whose bytes must pass unchanged, and so without redaction. */
+  get rawStreams(): Streams {
+    return { in: this.#in, out: this.#out, err: this.#err };
+  }
+
   /** The width of stdout in columns. It is infinite for a pipe, so that nothing is truncated. */
   get width(): number {
     return this.#out.isTTY ? (this.#out.columns ?? 100) : Number.POSITIVE_INFINITY;

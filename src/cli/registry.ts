@@ -34,6 +34,8 @@ import * as request from './commands/requests/request.ts';
 import { command as standby } from './commands/requests/standby.ts';
 import { command as setup } from './commands/setup/setup.ts';
 import { command as acknowledge } from './commands/stack/acknowledge.ts';
+import { command as exec } from './commands/stack/exec.ts';
+import * as job from './commands/stack/job.ts';
 import * as stack from './commands/stack/lifecycle.ts';
 import { command as resume } from './commands/stack/resume.ts';
 import { command as saveValues } from './commands/stack/save-values.ts';
@@ -90,6 +92,7 @@ export const COMMANDS: readonly Command[] = [
   stack.stop,
   stack.restart,
   stack.scale,
+  exec,
   acknowledge,
   saveValues,
   hookRun.test,
@@ -97,6 +100,8 @@ export const COMMANDS: readonly Command[] = [
   hooks.graph,
   hookRun.run,
   hookLog.log,
+  job.run,
+  job.log,
   protect,
   backups.backup,
   backups.list,

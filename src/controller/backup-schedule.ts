@@ -9,11 +9,9 @@ import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { backup } from '../operations/backup/backup.ts';
 import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../operations/context.ts';
+import { listRunningJobs } from '../operations/guards/blocking-states.ts';
 import { listReplacements } from '../operations/lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
-
-/** How often the controller checks for due backups and drills. */
-export const BACKUP_CHECK_MS = 30_000;
 
 export interface BackupScheduleOptions {
   readonly ctx: OperationContext;
@@ -30,6 +28,8 @@ export class BackupSchedule {
   readonly #options: BackupScheduleOptions;
   /** A backup that stalls on one node must not hold up those of the others. */
   readonly #busyNodes = new Set<string>();
+  /** The stacks whose due backup has met a running job. */
+  readonly #behindJobs = new Set<string>();
 
   constructor(options: BackupScheduleOptions) {
     this.#options = options;
@@ -48,6 +48,14 @@ export class BackupSchedule {
       if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(name)) hint(name);
   }
 
+  /** Returns whether a backup goes before the stack's next job. One that only waits for other backups does not. */
+  async takeTurn(snapshot: FleetSnapshot, name: string): Promise<boolean> {
+    if (!(await isBackupDue(this.#options.ctx, snapshot, name))) return false;
+    if (!this.#isAvailable(name)) return this.#behindJobs.has(name);
+    if (listRunningJobs(this.#options.ctx.deps, name).length === 0) this.#options.hint(name);
+    return true;
+  }
+
   #isAvailable(stack: string): boolean {
     return !this.#busyNodes.has(getNodeName(stack)) && (this.#options.isStackReachable?.(stack) ?? true);
   }
@@ -63,6 +71,8 @@ export class BackupSchedule {
     this.#busyNodes.add(node);
     try {
       if (!(await isBackupDue(ctx, snapshot, name))) return;
+      if (listRunningJobs(ctx.deps, name).length > 0) return void this.#behindJobs.add(name);
+      this.#behindJobs.delete(name);
       const note = (line: string): void => log({ level: 'info', stack: name, message: line });
       const result = await backup(ctx, name, { signal, note, trigger: 'schedule' });
       clearBackupFailures(ctx, name);

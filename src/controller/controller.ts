@@ -22,9 +22,7 @@ import { isLocked } from '../state/leases.ts';
 import { ActiveDeploys } from './active-deploys.ts';
 import { ActiveRevision } from './active-revision.ts';
 import type { ControllerActivity, WorkTiming } from './activity.ts';
-import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
-import { DrillSchedule } from './drill-schedule.ts';
 import { FleetStatus } from './fleet-status.ts';
 import { HeadStart } from './head-start.ts';
 import { Heartbeat } from './heartbeat.ts';
@@ -35,6 +33,7 @@ import type { PullRequestReporter } from './pull-requests/pull-request-reporter.
 import { Queue, type ReconcileResult } from './queue.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
+import { Scheduler } from './scheduler.ts';
 import type { ControllerScope } from './scope.ts';
 import { SELF_BACKUP_CHECK_MS, SelfBackupSchedule } from './self-backup-schedule.ts';
 import { SinglePass } from './single-pass.ts';
@@ -83,9 +82,8 @@ export class Controller {
   readonly #nodes: Nodes;
   readonly #deploys: ActiveDeploys;
   readonly #source: SourceReconciler;
-  readonly #backups: BackupSchedule;
+  readonly #scheduler: Scheduler;
   readonly #replication: Replication;
-  readonly #drills: DrillSchedule;
   readonly #status: StatusPublisher;
   readonly #selfBackup: SelfBackupSchedule;
   readonly #stop = new AbortController();
@@ -157,16 +155,8 @@ export class Controller {
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
     this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
-    this.#backups = new BackupSchedule({
-      ctx,
-      emit,
-      log,
-      signal,
-      isStackReachable: (stack) => this.#nodes.isStackReachable(stack),
-      hint: (stack) => queue.hint(stack, 'backup'),
-    });
+    this.#scheduler = new Scheduler(scope, this.#nodes, log, refresh);
     this.#status = new StatusPublisher(scope);
-    this.#drills = new DrillSchedule({ ctx, emit, log, signal, isReachable });
   }
 
   /** Starts the watches, and resolves after the first fetch and resync. */
@@ -190,8 +180,7 @@ export class Controller {
     const pass = new SinglePass(this.#scope, {
       nodes: this.#nodes,
       source: this.#source,
-      backups: this.#backups,
-      drills: this.#drills,
+      scheduler: this.#scheduler,
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
@@ -240,14 +229,14 @@ export class Controller {
     for (const node of this.#nodes.all) {
       await node.start();
       if (!node.scope.isOnlyNode) continue;
-      await this.#drills.cleanUp();
+      await this.#scheduler.drills.cleanUp();
       // The other stacks are reconciled meanwhile.
       void node.recovery.resumeRestores();
     }
   }
 
   async #startLoops(): Promise<void> {
-    const { deps, revision } = this.#scope;
+    const { deps } = this.#scope;
     const { source, clock, archives } = deps;
     const notifier = await this.#createNotifier();
     if (notifier) this.#loops.push(notifier.watch());
@@ -270,7 +259,7 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(revision.snapshot)),
+      this.#scheduler.watch(),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
@@ -278,13 +267,9 @@ export class Controller {
       ...(deps.installation ? [poll(clock, SELF_BACKUP_CHECK_MS, signal, () => this.#selfBackup.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );
-    for (const node of this.#nodes.all) {
-      node.watch(this.#options.intervalMs);
-      void node.track(
-        poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(revision.snapshot, [node.scope.node])),
-      );
-    }
+    for (const node of this.#nodes.all) node.watch(this.#options.intervalMs);
     await this.#refresh('start');
+    this.#scheduler.watchJobs();
     const heartbeat = this.#createHeartbeat();
     if (heartbeat) this.#loops.push(heartbeat.watch());
     const { webhooks } = this.#options;
@@ -393,7 +378,7 @@ export class Controller {
     if (askedAtMs !== null && pendingRetries.get(stack) === askedAtMs) pendingRetries.delete(stack);
     onTiming?.({ kind: 'reconcile', node: getNodeName(stack), durationMs: deps.clock.nowMs() - startedAtMs });
     const { snapshot } = this.#scope.revision;
-    if (snapshot && this.#nodes.isStackReachable(stack)) await this.#backups.runIfDue(snapshot, stack);
+    if (snapshot && this.#nodes.isStackReachable(stack)) await this.#scheduler.backups.runIfDue(snapshot, stack);
     return result;
   }
 }

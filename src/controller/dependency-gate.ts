@@ -16,6 +16,7 @@ const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
   'Superseded',
   'BackingUp',
   'OutsideWindow',
+  'WaitingForJob',
   'DependencyNotReady',
 ]);
 

@@ -4,9 +4,6 @@ import { listCheckEvents } from '../operations/images/check-events.ts';
 import { checkRegistry, isImageCheckDue } from '../operations/images/check-registry.ts';
 import type { NodeScope } from './scope.ts';
 
-/** How often the controller looks for due checks. */
-export const IMAGE_CHECK_MS = 30_000;
-
 /** Never throws. A check that was interrupted stays due. */
 export async function runDueImageChecks(scope: NodeScope): Promise<void> {
   const { ctx, revision, queue, reporter, stop, nodes, node } = scope;

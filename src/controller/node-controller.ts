@@ -11,7 +11,6 @@ import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { FleetStatus } from './fleet-status.ts';
-import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
 import { NodeMonitor } from './node-monitor.ts';
 import { Pruner } from './pruner.ts';
 import type { ReconcileResult } from './queue.ts';
@@ -90,7 +89,7 @@ export class NodeController {
     await this.recovery.start();
   }
 
-  /** Starts the event stream and the node's schedules. */
+  /** Starts the event stream and the periodic resync. */
   watch(intervalMs: number): void {
     const { deps, stop } = this.scope;
     this.#loops.push(
@@ -103,7 +102,6 @@ export class NodeController {
       this.monitor.watch((trigger) => this.resync.run(trigger)),
       this.monitor.health.watch(),
       this.monitor.swarm.watch((trigger) => this.resync.run(trigger)),
-      poll(deps.clock, IMAGE_CHECK_MS, stop, () => runDueImageChecks(this.scope)),
     );
   }
 

@@ -6,6 +6,7 @@ import type { Condition, Reason } from '../core/status/condition.ts';
 import { isRejectionReason } from '../core/status/rejection.ts';
 import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
+import { listJobStatuses } from '../operations/jobs/job-schedule.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { readHealthRecord } from '../operations/reconcile/health-record.ts';
 import { listInventory } from '../state/inventory.ts';
@@ -25,7 +26,7 @@ export interface PassProblem {
 
 /** The operator asked for these states. */
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
-const PENDING_REASONS: readonly Reason[] = ['OutsideWindow', 'DependencyNotReady', 'DriftDetected'];
+const PENDING_REASONS: readonly Reason[] = ['OutsideWindow', 'WaitingForJob', 'DependencyNotReady', 'DriftDetected'];
 
 export async function listPassProblems(scope: ControllerScope, startedAtMs: number): Promise<readonly PassProblem[]> {
   const { deps, revision } = scope;
@@ -107,6 +108,11 @@ async function listScheduleProblems({ deps, ctx, revision }: ControllerScope, st
   const drill = (drillSchedules.get(stack)?.failures ?? 0) > 0 ? lastDrills.get(stack) : null;
   if (drill?.outcome === 'failed')
     problems.push({ stack, kind: 'failed', reason: 'DrillFailed', message: drill.message });
+  for (const { name, schedule, state, failing } of listJobStatuses(deps, stack))
+    if (schedule && failing && state !== 'paused')
+      problems.push({ stack, kind: 'failed', reason: 'JobFailed', message: `job ${name}: ${failing.message}` });
+    else if (state === 'overdue')
+      problems.push({ stack, kind: 'pending', reason: 'JobOverdue', message: `job ${name} is overdue` });
   const images = imageChecks.get(stack)?.failing ?? [];
   if (images.length > 0)
     problems.push({ stack, kind: 'failed', reason: 'ImageCheckFailed', message: `cannot check ${images.join(', ')}` });

@@ -106,7 +106,7 @@ export class Pruner {
   #deferToOtherWork(applied: Applied, trigger: string): boolean {
     // The reconcile that follows the recovery prunes the stack.
     if (this.#recovery.isRecovering(applied.stack)) return true;
-    // The resync that follows the request prunes the stack.
+    // The resync that follows the request or job prunes the stack.
     if (findBlocker(this.#scope.deps, 'prune', { stack: applied.stack })) return true;
     // The running deploy is superseded first. The reconcile that follows it prunes the stack.
     if (this.#deploys.has(applied.stack)) {

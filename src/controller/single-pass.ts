@@ -1,24 +1,23 @@
 // Does the controller's work once, in order, for `windlass run --once`.
 
+import { waitAtMost } from '../core/async/race.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLocked } from '../state/leases.ts';
-import type { BackupSchedule } from './backup-schedule.ts';
-import type { DrillSchedule } from './drill-schedule.ts';
 import { runDueImageChecks } from './image-schedule.ts';
 import type { NodeController } from './node-controller.ts';
 import type { Nodes } from './nodes.ts';
 import type { Replication } from './replication.ts';
+import type { Scheduler } from './scheduler.ts';
 import type { ControllerScope } from './scope.ts';
 import type { SourceReconciler } from './source-reconciler.ts';
 
 export interface SinglePassParts {
   readonly nodes: Nodes;
   readonly source: SourceReconciler;
-  readonly backups: BackupSchedule;
-  readonly drills: DrillSchedule;
+  readonly scheduler: Scheduler;
   readonly replication: Replication;
 }
 
@@ -28,6 +27,7 @@ const MAX_STARTUP_WAIT_MS = 2 * 60_000;
 /** A pass waits for a delayed heal only if it is due this soon. */
 const MAX_HEAL_WAIT_MS = 10_000;
 const RECHECK_MS = 500;
+const RECONCILE_BESIDE_JOBS_MS = 15_000;
 
 export class SinglePass {
   readonly #scope: ControllerScope;
@@ -55,7 +55,9 @@ export class SinglePass {
 
   async #runDueWork(): Promise<void> {
     const { deps } = this.#scope;
-    const { nodes, source, backups, drills, replication } = this.#parts;
+    const { nodes, source, scheduler, replication } = this.#parts;
+    const { backups, drills } = scheduler;
+    await this.#waitForJobs();
     await this.#waitForStartingStacks();
     await this.#runOnNodes(({ scope }) => runDueImageChecks(scope));
     // A request waits while its stack is being deployed, and runs only directly after a fetch.
@@ -67,9 +69,28 @@ export class SinglePass {
       for (const name of [...snapshot.fleet.layers.flat(), ...snapshot.fleet.broken.keys()].filter(scope.owns))
         if (monitor.isReachable) await this.#runStep(() => backups.runIfDue(snapshot, name));
     });
+    await this.#runOnNodes(async (node) => scheduler.jobs.get(node)?.startDue());
+    await this.#waitForJobs();
     await this.#runStep(() => replication.runDue());
     await this.#runOnNodes(({ scope }, snapshot) => drills.runDue(snapshot, [scope.node]));
     await this.#runOnNodes((node) => node.collectGarbage());
+  }
+
+  /** No other pass can start meanwhile, so this one goes on healing and deploying fixes. */
+  async #waitForJobs(): Promise<void> {
+    const { nodes, source, scheduler } = this.#parts;
+    const follow = async (): Promise<void> => {
+      for (const jobs of scheduler.jobs.values()) jobs.followRunning();
+    };
+    await follow();
+    const ended = Promise.all(
+      [...scheduler.jobs].map(([node, jobs]) => node.waitWhileReachable(node.track(jobs.idle()))),
+    );
+    while (!(await waitAtMost(this.#scope.deps.clock, RECONCILE_BESIDE_JOBS_MS, ended))) {
+      await this.#runStep(() => source.refresh(TRIGGER));
+      await this.#runStep(() => nodes.resync(TRIGGER));
+    }
+    await this.#runStep(follow);
   }
 
   #listReachable(): readonly NodeController[] {

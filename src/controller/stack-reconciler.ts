@@ -12,6 +12,7 @@ import { findRollbackRequester, recordAutomaticRollback } from '../operations/de
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
+import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { listPredecessorWindows } from '../operations/lifecycle/removal-windows.ts';
 import { endBoundHold } from '../operations/reconcile/bound-holds.ts';
@@ -266,7 +267,12 @@ export class StackReconciler {
     if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait' && run.blockage) return this.#report(run, evaluated, decision.outcome);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
-    const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring });
+    const ignoresJobs = overtakesJobs(deps, evaluated);
+    const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring, ignoresJobs });
+    if (!run.blockage) stopCorrectedJobs(deps, evaluated);
+    const job = blocked?.data['job'];
+    if (typeof job === 'string')
+      return this.#reportBlocked(run, evaluated.index, evaluated, { kind: 'waiting-for-job', job });
     // The resync that follows the request deploys the stack.
     if (blocked) return this.#report(run, evaluated, { kind: 'held', reason: blocked.reason });
     // An interrupted heal may itself have stopped the containers.

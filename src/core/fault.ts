@@ -328,6 +328,7 @@ export const FAULTS = {
     retry: 'retry',
     help: 'read the log of the failed action, and fix the action or the service that it needs; a manual run must be repeated manually',
   },
+  JOB_FAILED: { retry: 'manual', help: 'read the output of the job with `windlass job log STACK JOB`' },
   RESTORE_FAILED: {
     retry: 'manual',
     help: 'fix what prevents the services from scaling back; `windlass apply` or the controller then restores their replica counts',

@@ -158,7 +158,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         .map((candidate) => candidate.name);
     },
 
-    async startJob({ name, owner, job }, signal) {
+    async startJob({ name, owner, job, interactive }, signal) {
       const project = await loadJobProject(stack, job.service, signal);
       const volumes = project.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes;
       const hasDependencies = listDependencies(project.desired, job.service ?? '').length > 1;
@@ -178,6 +178,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         networks: job.networks,
         ...(needsLinks ? { links: listJobLinks(project.desired, job, await listContainers(null, signal)) } : {}),
         ttlMs: job.ttlMs,
+        ...(interactive && { interactive }),
       };
       try {
         await oneShots.start(input, signal);

@@ -1,6 +1,6 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
 import { raceAbort, waitAtMost } from '../core/async/race.ts';
-import { getErrorMessage } from '../core/fault.ts';
+import { Fault, getErrorMessage } from '../core/fault.ts';
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/secrets/token.ts';
@@ -8,6 +8,13 @@ import type { LogLine } from '../ports/container-engine.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { isEngineOutage, retryDuringOutage } from './engine-outage.ts';
 import { type ActionContext, type ActionOutcome, done, failed, toCommandOutcome } from './outcome.ts';
+
+/** Ends the watch on a container job, which keeps running. */
+export class DetachedError extends Fault {
+  constructor(job: string) {
+    super('CANCELLED', `job ${job} keeps running, and the controller records its result`);
+  }
+}
 
 export function runJob(ctx: ActionContext, job: JobSpec): Promise<ActionOutcome> {
   switch (job.context) {
@@ -50,6 +57,10 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
     });
     return toCommandOutcome(await raceAbort(watched, signal), log);
   } catch (error) {
+    if (error instanceof DetachedError) {
+      logStream.abort(error);
+      throw error;
+    }
     let watchError: unknown = null;
     watched?.catch((reason: unknown) => {
       if (!logStream.signal.aborted) watchError = reason;

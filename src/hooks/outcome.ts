@@ -1,6 +1,6 @@
 // Defines the context that a hook action receives and the outcome that it returns.
 import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
-import type { ActionResult, HookRun } from '../core/hook/run-state.ts';
+import type { ActionResult, ActionRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookPorts } from '../ports/hooks.ts';
 import type { OutageTracker } from './engine-outage.ts';
@@ -34,7 +34,7 @@ export function toCommandOutcome(exitCode: number, log: ActionLog): ActionOutcom
 }
 
 export interface ActionContext {
-  readonly run: HookRun;
+  readonly run: ActionRun;
   readonly action: HookAction;
   /** The attempt number, starting at 1. */
   readonly attempt: number;

@@ -14,6 +14,8 @@ export interface JobRequest {
   readonly owner: string;
   /** Runtime references in the job's environment are resolved. The implementation resolves the secret references. */
   readonly job: ContainerJob;
+  /** On Compose, only creates the container, for `JobRunner.attach`. */
+  readonly interactive?: { readonly hasTty: boolean };
 }
 
 export type JobState =

@@ -1,11 +1,23 @@
 // Runs job containers beside a stack. They are found by name and are never part of the desired state.
 // Every call returns only after its work has ended, and throws a Fault on failure.
+import type { Readable, Writable } from 'node:stream';
 import type { JobLink } from '../core/hook/job-links.ts';
 import type { Desired, Model } from '../core/state/desired.ts';
 import type { LogLine } from './container-engine.ts';
-import type { JobState } from './hooks.ts';
+import type { ExecRequest, JobState } from './hooks.ts';
+
+/** The streams of a command that a person runs. They pass unchanged, and nothing is stored. */
+export interface Terminal {
+  readonly stdin: Readable;
+  readonly stdout: Writable;
+  readonly stderr: Writable;
+  /** Set if the command gets a pseudo-terminal. It takes over the person's, and reports its size now and on each change. */
+  readonly openTty?: (onSize: (columns: number, rows: number) => void) => void;
+}
 
 export interface JobInput {
+  /** Leaves the start of the container to `attach`. */
+  readonly interactive?: { readonly hasTty: boolean } | undefined;
   readonly name: string;
   /** The project's earlier job containers with the same owner and `home` are removed first. */
   readonly owner: string;
@@ -40,6 +52,15 @@ export interface JobRunner {
   start(input: JobInput, signal: AbortSignal): Promise<void>;
   /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
   watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
+  /** Starts an `interactive` job and returns its exit code. Aborting leaves the container running. */
+  attach(name: string, terminal: Terminal, signal: AbortSignal): Promise<number>;
+  /** Runs a command in any running container and returns its exit code. Aborting kills the command. */
+  exec(
+    container: string,
+    input: Pick<ExecRequest, 'command' | 'user'>,
+    terminal: Terminal,
+    signal: AbortSignal,
+  ): Promise<number>;
   find(name: string, signal: AbortSignal): Promise<JobState>;
   /** Stops the job, kills it after a few seconds, and returns once it has exited. */
   kill(name: string, signal: AbortSignal): Promise<void>;

@@ -78,6 +78,17 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     [toSeconds(drill?.ageMs)],
   ]),
   drill_failed: defineStackGauge('Whether the last restore drill failed.', ({ drill }) => [[drill?.hasFailed ?? null]]),
+  // Prometheus reserves the label `job` for the scrape.
+  job_state: defineStackGauge(
+    'The current state of each job. The value is always 1.',
+    ({ jobs }) => jobs.map(({ name, state }) => [1, { name, state }]),
+    ['name', 'state'],
+  ),
+  job_age_seconds: defineStackGauge(
+    'Time since the last successful run of each job.',
+    ({ jobs }) => jobs.map(({ name, ageMs }) => [toSeconds(ageMs), { name }]),
+    ['name'],
+  ),
   requests_pending: {
     help: 'Requests that have not finished.',
     labelNames: ['state'],

@@ -5,7 +5,7 @@ const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: 
   values.map((value) => ('key' in value ? value.key : value.prefix));
 
 /** They describe this host's processes and deliveries, or belong with the ledger. */
-export const listUnsavedKeys = ({ controller, source, archive, notify }: State): readonly string[] =>
+export const listUnsavedKeys = ({ controller, source, archive, notify, stack }: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
     controller.pendingTriggers,
@@ -16,6 +16,8 @@ export const listUnsavedKeys = ({ controller, source, archive, notify }: State):
     // A session that was ended after the backup must not come back.
     controller.sessions,
     archive.drillClaims,
+    stack.jobLogs,
+    stack.jobWaiters,
     source.statusPublication,
     source.pushes,
     source.statementIndexes,
@@ -29,6 +31,7 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.stack.resolveMetadata,
     state.stack.comparedCommits,
     state.stack.imageChecks,
+    state.stack.jobs,
     state.archive.replicaFailures,
   ]),
 ];

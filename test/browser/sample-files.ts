@@ -56,6 +56,7 @@ hooks:
   post_deployed:
     - wait-healthy: [web]
 `,
+      'reindex.job.yaml': `${job('worker', `echo 'indexed ${markup}'`)}manual: true\nschedule: { cron: "30 2 29 2 *", timezone: Europe/Berlin }\n`,
       'migrate.job.yaml': job('worker', `echo 'migrating to schema 7 ${markup}'; echo '::windlass:set schema=7::'`),
       'compose.yaml': `services:
   web:

@@ -42,6 +42,11 @@ const KEYS = {
     openPhases: 'open-phase/',
     hookOnceMarkers: 'hook-once/',
     hookLogs: 'hook-log/',
+    jobs: 'job/',
+    jobLogs: 'job-log/',
+    jobPauses: 'job-pause/',
+    jobStops: 'job-stop/',
+    jobWaiters: 'job-waiter/',
     backupSchedules: 'backup-schedule/',
     backupFailures: 'backup-failing/',
     lastBackups: 'last-backup/',
@@ -172,7 +177,18 @@ describe('stored keys', () => {
 });
 
 describe('clearStack', () => {
-  const NESTED = ['hook-run/', 'open-phase/', 'hook-once/', 'hook-log/', 'writable/'];
+  const NESTED = [
+    'hook-run/',
+    'open-phase/',
+    'hook-once/',
+    'hook-log/',
+    'writable/',
+    'job/',
+    'job-log/',
+    'job-pause/',
+    'job-stop/',
+    'job-waiter/',
+  ];
   const toKey = (prefix: string, stack: string): string => prefix + stack + (NESTED.includes(prefix) ? '/files' : '');
 
   it.each<[ClearOccasion, string[]]>([

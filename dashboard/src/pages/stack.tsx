@@ -1,6 +1,16 @@
 // The page of one stack: its status, the operator's actions, and one tab for each aspect.
 import { Anchor } from '@mantine/core';
-import { Activity, Archive, Boxes, FileDiff, History, Network, ScrollText, Workflow } from 'lucide-react';
+import {
+  Activity,
+  Archive,
+  Boxes,
+  CalendarClock,
+  FileDiff,
+  History,
+  Network,
+  ScrollText,
+  Workflow,
+} from 'lucide-react';
 import { useEffect, useRef } from 'react';
 import type { StackStatus } from '../../../src/app/stacks/details.ts';
 import { ApiError, stackPath } from '../api/client.ts';
@@ -18,6 +28,7 @@ import { DiffTab } from './stack/diff-tab.tsx';
 import { EventsTab } from './stack/events-tab.tsx';
 import { HistoryTab } from './stack/history-tab.tsx';
 import { HooksTab } from './stack/hooks-tab.tsx';
+import { JobProblems, JobsTab } from './stack/jobs-tab.tsx';
 import { LogsTab } from './stack/logs-tab.tsx';
 import { ServicesTab } from './stack/services-tab.tsx';
 import { StackSummary } from './stack/summary.tsx';
@@ -30,6 +41,7 @@ const TABS = [
   { name: 'diff', label: 'Diff', Icon: FileDiff, Content: DiffTab },
   { name: 'history', label: 'History', Icon: History, Content: HistoryTab },
   { name: 'hooks', label: 'Hooks', Icon: Workflow, Content: HooksTab },
+  { name: 'jobs', label: 'Jobs', Icon: CalendarClock, Content: JobsTab },
   { name: 'logs', label: 'Logs', Icon: ScrollText, Content: LogsTab },
   { name: 'events', label: 'Events', Icon: Activity, Content: EventsTab },
   { name: 'backups', label: 'Backups', Icon: Archive, Content: StackBackups },
@@ -70,6 +82,7 @@ export default function StackPage({ id, tab = 'services', item }: Props) {
       <QueryView query={query}>
         {(status) => (
           <>
+            <JobProblems status={status} />
             <StackSummary status={status} actions={actions} />
             <TabLinks stack={stack} current={tab} />
             {Content ? (

@@ -48,10 +48,10 @@ export interface StackState {
   readonly sync: keyof typeof SYNC;
 }
 
-type StackFacts = Pick<StackSummary, 'conditions' | 'backup'>;
+type StackFacts = Pick<StackSummary, 'conditions' | 'backup' | 'jobs'>;
 
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
-const WORKING_REASONS: readonly Reason[] = ['Progressing', 'Superseded', 'BackingUp', 'OutsideWindow'];
+const WORKING_REASONS: readonly Reason[] = ['Progressing', 'Superseded', 'BackingUp', 'OutsideWindow', 'WaitingForJob'];
 /** The stack is not ready for these reasons although it runs what git declares. */
 const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp'];
 
@@ -109,6 +109,10 @@ function findWarning(stack: StackFacts): { readonly message: string; readonly si
   const { failing, overdueSinceMs = null } = stack.backup ?? {};
   if (failing) return { message: `backup failing: ${failing.message}`, sinceMs: failing.sinceMs };
   if (overdueSinceMs !== null) return { message: 'backup overdue', sinceMs: overdueSinceMs };
+  for (const { name, state, failing, overdueSinceMs } of stack.jobs ?? []) {
+    if (overdueSinceMs !== null) return { message: `job ${name} overdue`, sinceMs: overdueSinceMs };
+    if (state === 'failing' && failing) return { ...failing, message: `job ${name} failing: ${failing.message}` };
+  }
   const drifted = findCondition(stack, 'Drifted');
   return drifted?.status === 'True' && drifted.reason !== 'DriftIgnored' ? drifted : null;
 }

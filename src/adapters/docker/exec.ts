@@ -11,7 +11,7 @@ import type { ApiClient } from './api/client.ts';
 import { FrameReader } from './api/log-stream.ts';
 
 // Docker cannot stop an exec, so its processes are found by this marker in their environment.
-const MARKER_VARIABLE = 'WINDLASS_EXEC';
+export const MARKER_VARIABLE = 'WINDLASS_EXEC';
 const TERM_GRACE_MS = 2_000;
 const MAX_KILL_ROUNDS = 20;
 const SIGNAL_TIMEOUT_MS = 10_000;
@@ -90,7 +90,7 @@ export async function execInContainer(
   return { exitCode: state.ExitCode ?? -1, timedOut: killed !== null };
 }
 
-async function createExec(
+export async function createExec(
   client: ApiClient,
   id: string,
   input: {
@@ -99,6 +99,7 @@ async function createExec(
     readonly environment: readonly string[];
     readonly privileged: boolean;
     readonly hasInput?: boolean;
+    readonly hasTty?: boolean;
   },
 ): Promise<string> {
   const { Id } = await client.json<{ Id: string }>({
@@ -108,7 +109,7 @@ async function createExec(
       ...(input.hasInput && { AttachStdin: true }),
       AttachStdout: true,
       AttachStderr: true,
-      Tty: false,
+      Tty: input.hasTty ?? false,
       Cmd: input.command,
       User: input.user,
       Env: input.environment,
@@ -159,7 +160,7 @@ async function readOutput(
 }
 
 /** The output stream closes shortly before the engine records the exit code, so this polls for it. */
-async function waitForExit(client: ApiClient, clock: Clock, execId: string): Promise<ExecState> {
+export async function waitForExit(client: ApiClient, clock: Clock, execId: string): Promise<ExecState> {
   for (let tries = 0; ; tries += 1) {
     const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
     if (!state.Running || tries === 40) return state;

@@ -25,6 +25,15 @@ const WRITES_PER_TRIM = 1_024;
 
 const DEFAULT_PAGE = 200;
 
+/** How many scheduled runs of a job are kept, of each outcome. */
+const SCHEDULED_RUNS = 5;
+
+/** Each series is trimmed by itself, so that a frequent job pushes out neither deploys nor what people ran. */
+function toSeries({ stack, operation, job, trigger, outcome }: RunRecord): { key: string; limit?: number } {
+  if (operation !== 'job' && operation !== 'exec') return { key: stack };
+  return trigger === 'schedule' ? { key: `${stack}/${job}/${outcome}`, limit: SCHEDULED_RUNS } : { key: `${stack}/` };
+}
+
 /** No character sorts after this one. */
 const LAST_CHARACTER = '\u{10FFFF}';
 
@@ -74,9 +83,16 @@ export function openStore(input: StoreInput): StateStore {
      ON CONFLICT (id) DO UPDATE SET stack = excluded.stack, outcome = excluded.outcome, body = excluded.body`,
   );
   const selectRuns = {
-    all: database.prepare("SELECT body FROM runs WHERE body ->> 'isCopy' IS NULL ORDER BY seq DESC LIMIT ?"),
+    all: database.prepare(
+      "SELECT body FROM runs WHERE body ->> 'isCopy' IS NULL AND (? OR instr(stack, '/') = 0) ORDER BY seq DESC LIMIT ?",
+    ),
+    withJobs: database.prepare(
+      "SELECT body FROM runs WHERE stack = ?1 OR (stack >= ?1 || '/' AND stack < ?1 || '0') ORDER BY seq DESC LIMIT ?2",
+    ),
     stack: database.prepare('SELECT body FROM runs WHERE stack = ? ORDER BY seq DESC LIMIT ?'),
-    outcome: database.prepare('SELECT body FROM runs WHERE outcome = ? ORDER BY seq DESC LIMIT ?'),
+    outcome: database.prepare(
+      "SELECT body FROM runs WHERE outcome = ? AND instr(stack, '/') = 0 ORDER BY seq DESC LIMIT ?",
+    ),
     // The plus keeps SQLite off the index of outcomes, where it would read the running runs of the whole fleet.
     both: database.prepare('SELECT body FROM runs WHERE stack = ? AND +outcome = ? ORDER BY seq DESC LIMIT ?'),
   };
@@ -191,23 +207,24 @@ export function openStore(input: StoreInput): StateStore {
       const body = JSON.stringify(run);
       if (sameRun.get(run.id, body) !== undefined) return;
       database.write('soon', () => {
-        upsertRun.run(run.id, run.stack, run.outcome, body);
+        const { key, limit = limits.runsPerStack } = toSeries(run);
+        upsertRun.run(run.id, key, run.outcome, body);
         if (run.outcome === 'running') return;
-        trimJournalOfDoneRuns.run(run.stack, limits.journalsPerStack);
-        trimJournalOfOldRuns.run(run.stack, limits.runsPerStack);
-        trimRuns.run(run.stack, limits.runsPerStack);
+        trimJournalOfDoneRuns.run(key, limits.journalsPerStack);
+        trimJournalOfOldRuns.run(key, limit);
+        trimRuns.run(key, limit);
       });
     },
     /** Returns the newest run first. */
-    runs({ stack, outcome, limit = DEFAULT_PAGE }) {
+    runs({ stack, outcome, withJobs = false, limit = DEFAULT_PAGE }) {
       const rows =
         stack !== undefined && outcome !== undefined
           ? selectRuns.both.all(stack, outcome, limit)
           : stack !== undefined
-            ? selectRuns.stack.all(stack, limit)
+            ? selectRuns[withJobs ? 'withJobs' : 'stack'].all(stack, limit)
             : outcome !== undefined
               ? selectRuns.outcome.all(outcome, limit)
-              : selectRuns.all.all(limit);
+              : selectRuns.all.all(Number(withJobs), limit);
       return rows.map((row) => JSON.parse(String(row['body'])) as RunRecord);
     },
     deleteStack(stack, values) {

@@ -8,6 +8,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
 import { removeUnusedBuiltImages } from '../../operations/images/built-images.ts';
+import { overtakesJobs, stopCorrectedJobs, waitForJobs } from '../../operations/jobs/wait-for-jobs.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
 import { stopReachableCopies } from '../../operations/lifecycle/replaced-copies.ts';
 import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
@@ -53,6 +54,16 @@ export async function applyPlan(
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
   if (view.rejection) throw view.rejection;
+  for (const planned of view.work) stopCorrectedJobs(ctx.deps, planned);
+  const waiting = [
+    ...view.work.flatMap((planned) => (overtakesJobs(ctx.deps, planned) ? [] : planned.name)),
+    ...(options.prune ? listUnguarded(view.prunePlan).map(({ stack }) => stack) : []),
+  ];
+  // The wait comes first, so that a commit which is accepted meanwhile makes this plan stale.
+  const endTurn = await waitForJobs(ctx, waiting, {
+    signal: options.stop ?? options.signal ?? new AbortController().signal,
+    note,
+  });
   await acceptSnapshot(ctx, view);
   for (const stack of await stopReachableCopies(ctx, options.signal ?? new AbortController().signal))
     note(`stopped ${stack}, which a stack on another node has replaced`);
@@ -116,6 +127,7 @@ export async function applyPlan(
   kept.push(
     ...pruned.kept.filter(({ predecessor }) => !kept.some((other) => other.predecessor.stack === predecessor.stack)),
   );
+  endTurn();
   for (const [name, fault] of pruned.failures) failures.set(name, fault);
   await recoverStacks(kept.map(({ predecessor }) => predecessor.stack).filter((name) => view.interrupted.has(name)));
   const removed = [...(outcome?.removed ?? []), ...pruned.removed];

@@ -6,6 +6,7 @@ import { isHookChange, listSettingChanges } from '../../core/plan/setting-change
 import type { OperationContext } from '../../operations/context.ts';
 import { findRollbackEnd } from '../../operations/deploy/rollback-end.ts';
 import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
+import { digestJobInputs } from '../../operations/jobs/deployed-jobs.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
 import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
@@ -50,7 +51,9 @@ async function reviewStack(
   const { name, applied, resolved } = evaluated;
   // A rolled back stack is evaluated at an older commit, but its settings are those of the newest.
   const stack = view.snapshot.fleet.stacks.get(name) ?? evaluated.stack;
-  const hasPendingHooks = applied?.hooks !== undefined && applied.hooks !== computeHooksDigest(evaluated.stack);
+  const hasPendingHooks =
+    (applied?.hooks !== undefined && applied.hooks !== computeHooksDigest(evaluated.stack)) ||
+    (applied?.jobInputs !== undefined && applied.jobInputs !== digestJobInputs(evaluated));
   const current = accepted?.fleet.stacks.get(name);
   const deployed =
     applied && (hasPendingHooks || !current)
@@ -62,7 +65,7 @@ async function reviewStack(
         ...listSettingChanges(deployed ?? before, deployed ? evaluated.stack : stack).filter(isHookChange),
         ...listSettingChanges(before, stack).filter((change) => !isHookChange(change)),
       ]
-    : [];
+    : listSettingChanges(undefined, stack).filter(({ path }) => /^jobs\..*\.schedule$/.test(path));
   const isChanged = applied?.desired.digest !== resolved.desired.digest;
   const backupRisks =
     before && (isChanged || settings.length > 0)

@@ -45,7 +45,7 @@ export async function previewPrune(
     names.length > 0
       ? planNamedPrune(snapshot.fleet, inventory, names)
       : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
-  for (const stack of names) assertUnblocked(ctx.deps, 'prune', { stack });
+  for (const stack of names) assertUnblocked(ctx.deps, 'prune', { stack, ignoresJobs: true });
   for (const applied of names.length > 0 ? prunePlan.removable : [])
     if (isTemporaryStack(state, applied))
       throw new Fault(

@@ -12,6 +12,7 @@ import type { RollbackPlan } from '../deployments/rollback-plan.ts';
 import type { RequestView } from '../requests/list.ts';
 import type { HistoryInput } from '../stacks/history.ts';
 import type { Suspension } from '../stacks/holds.ts';
+import type { JobOutput, JobRunResult } from '../stacks/jobs.ts';
 import type { ContainerLogLine } from '../stacks/logs.ts';
 import { ApiClient, createEndedEarlyFault } from './api-client.ts';
 import {
@@ -88,8 +89,8 @@ export async function connectServices(
         const body = { reason, ...(untilMs > 0 ? { until: new Date(untilMs).toISOString() } : {}) };
         const result = await client.call<Suspension>({ method: 'POST', path: below(stack, 'suspend'), body }, stop);
         // A deploy's rehearsal is listed before the deploy.
-        const runs = await getList<RunRecord>(below(stack, 'history'), 2);
-        const last = runs.find(({ operation }) => operation !== 'rehearsal');
+        const runs = await getList<RunRecord>(below(stack, 'history'), 20);
+        const last = runs.find(({ operation }) => !['rehearsal', 'job', 'exec'].includes(operation));
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
@@ -136,6 +137,16 @@ export async function connectServices(
       show: ({ stack, phase }) => get(below(stack, 'hooks'), { phase }),
       graph: ({ stack, phase }) => get([...below(stack, 'hooks'), 'graph'], { phase }),
       logs: ({ stack, phase, action }) => get([...below(stack, 'hooks'), 'log'], { phase, action }),
+    },
+    jobs: {
+      async run({ stack, job }, { signal, note, onItem }) {
+        const request = { method: 'POST', path: ['stacks', stack, 'jobs', job, 'run'] } as const;
+        for await (const { event, data } of client.stream(request, signal, note))
+          if (event === 'output') onItem(data as JobOutput);
+          else if (event === 'result') return data as JobRunResult;
+        throw createEndedEarlyFault();
+      },
+      log: ({ stack, job }) => get(['stacks', stack, 'jobs', job, 'log']),
     },
     backups: {
       create: ({ stack, full }, call) =>

@@ -34,6 +34,7 @@ export interface SharedServices {
     diff(input: DiffInput): Promise<Detailed<DiffResult, SharedDiffDetails>>;
   };
   readonly hooks: Pick<App['hooks'], 'show' | 'graph' | 'logs'>;
+  readonly jobs: Pick<App['jobs'], 'run' | 'log'>;
   readonly backups: Pick<App['backups'], 'create' | 'list' | 'coverage' | 'show' | 'replicas'>;
   readonly requests: Pick<App['requests'], 'list' | 'receipt'>;
   readonly trust: Pick<App['trust'], 'checkTip'>;

@@ -2,6 +2,7 @@
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { skipMissedSlots } from '../../operations/jobs/job-schedule.ts';
 import {
   abandonRequests,
   checkNode,
@@ -47,6 +48,7 @@ export async function takeOver(
   ]);
   if (record.uncheckedNodes === null) {
     abandonRequests(deps);
+    skipMissedSlots(deps);
     const created = inventory.flatMap((applied) => (isCreatedByRequest(deps.state, applied) ? applied.stack : []));
     record = { ...record, uncheckedNodes: [...byNode.keys()], requestStacks: [...record.requestStacks, ...created] };
     bootstrap.put(record);

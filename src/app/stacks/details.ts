@@ -25,6 +25,7 @@ import {
   listStackIds,
   type StackSummary,
   summarizeStacks,
+  withJobs,
   withLeftBehind,
   withUpdates,
 } from './status.ts';
@@ -105,6 +106,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),
     ...withUpdates(summary.availableUpdates),
+    ...withJobs(summary.jobs),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
     ...(healthCheck === undefined ? {} : { healthCheck }),

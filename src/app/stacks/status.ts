@@ -11,6 +11,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
+import { type JobStatus, listJobStatuses } from '../../operations/jobs/job-schedule.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { toDrillLease } from '../../operations/restore/drill/drill-lease.ts';
@@ -32,6 +33,8 @@ export interface StackSummary {
   readonly isPartlyReplaced?: true;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
+  /** The deployed jobs with `manual` or `schedule`, and any other that is running. Absent if there are none. */
+  readonly jobs?: readonly JobStatus[];
   /** Whether a deployed stack without `backup` has a writable volume or folder. Absent for other stacks. */
   readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
@@ -80,6 +83,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     revision: store.applied(name)?.revision ?? null,
     ...describeVersion(ctx, name),
     ...describeBackups(ctx, name),
+    ...withJobs(listJobStatuses(ctx.deps, name)),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
   }));
@@ -87,6 +91,8 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
 
 export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>
   availableUpdates.length > 0 ? { availableUpdates } : {};
+
+export const withJobs = (jobs: readonly JobStatus[] = []) => (jobs.length > 0 ? { jobs } : {});
 
 export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
 

@@ -5,7 +5,7 @@ import { listUpdateWarnings } from '../../core/diff/update-config.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { warnAboutRootGrants } from '../../core/host-access/root-grants.ts';
 import { plural } from '../../core/plural.ts';
-import { checkRenderedHooks } from '../../core/render/hooks.ts';
+import { checkRenderedHooks, withUnhookedJobs } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -161,7 +161,7 @@ async function validateDeclarations(ctx: OperationContext): Promise<{
   const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics, ...warnAboutRootGrants(ctx.deps.settings)];
   for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
   for (const stack of snapshot.fleet.stacks.values()) {
-    diagnostics.push(...stack.warnings, ...checkRenderedHooks(stack, snapshot.fleet.stacks));
+    diagnostics.push(...stack.warnings, ...checkRenderedHooks(withUnhookedJobs(stack), snapshot.fleet.stacks));
   }
   // The import is lazy, so that a fleet without requests or policies does not load the key parsers.
   if (snapshot.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {

@@ -19,6 +19,8 @@ export interface StackMetrics {
   readonly isHeld: boolean;
   readonly availableUpdates: number;
   readonly backup: { readonly state: BackupStatus['state']; readonly ageMs: number | null } | null;
+  /** `ageMs` is that of the last run that succeeded. */
+  readonly jobs: readonly { readonly name: string; readonly state: string; readonly ageMs: number | null }[];
   /** `ageMs` is that of the last drill that passed. */
   readonly drill: { readonly hasFailed: boolean; readonly ageMs: number | null } | null;
 }
@@ -45,7 +47,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
     isCommitRefused: store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason)),
     stacks: listStacks(ctx)
       .filter(({ name }) => !isPseudoStack(name))
-      .map(({ name, node, conditions, holds, backup, availableUpdates }) => {
+      .map(({ name, node, conditions, holds, backup, availableUpdates, jobs = [] }) => {
         const drill = lastDrills.get(name);
         return {
           stack: name,
@@ -54,6 +56,11 @@ export function collectMetrics(ctx: OperationContext): Metrics {
           isHeld: holds.some(({ service }) => service === ''),
           availableUpdates: availableUpdates?.length ?? 0,
           backup: backup ? { state: backup.state, ageMs: getAgeMs(backup.last) } : null,
+          jobs: jobs.map(({ name, state, succeededAtMs: atMs }) => ({
+            name,
+            state,
+            ageMs: atMs && getAgeMs({ atMs }),
+          })),
           drill: drill
             ? { hasFailed: drill.outcome === 'failed', ageMs: getAgeMs(state.stack.lastPassedDrills.get(name)) }
             : null,

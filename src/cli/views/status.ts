@@ -69,7 +69,9 @@ export function formatStatuses(
   );
   // The table cuts long lines, and a path must stay whole.
   const notes = statuses.flatMap((status) =>
-    [...formatLeftBehind(io, status), ...formatUpdates(status, nowMs)].map((line) => `${status.name}: ${line}`),
+    [...formatLeftBehind(io, status), ...formatUpdates(status, nowMs), ...formatJobProblems(io, status, nowMs)].map(
+      (line) => `${status.name}: ${line}`,
+    ),
   );
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
 }
@@ -124,6 +126,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
+  for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
   if (status.lastRehearsal) {
     const { revision, outcome, step, atMs } = status.lastRehearsal;
     const result = outcome === 'failed' ? `failed at ${step}` : outcome;
@@ -161,6 +164,25 @@ export const formatElapsed = (ms: number): string => (ms < 10_000 ? `${(ms / 100
 
 const formatTiming = ({ schedule, timezone = 'UTC', nextMs }: ScheduleStatus): string =>
   `${schedule} ${timezone}${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`;
+
+type JobStatus = NonNullable<StackSummary['jobs']>[number];
+
+const hasProblem = ({ state }: JobStatus): boolean => state === 'failing' || state === 'overdue';
+
+const formatJobProblems = (io: Painter, { jobs = [] }: StackSummary, nowMs: number): string[] =>
+  jobs.filter(hasProblem).map((job) => `job ${formatJob(io, job, nowMs)}`);
+
+function formatJob(io: Painter, job: JobStatus, nowMs: number): string {
+  const { name, state, schedule, pausedBy, overdueSinceMs, running, last } = job;
+  const facts = [
+    pausedBy ? `paused (${pausedBy})` : overdueSinceMs ? `overdue by ${formatAge(nowMs - overdueSinceMs)}` : state,
+    running && `running for ${formatAge(nowMs - running.startedAtMs)}`,
+    last && `${last.outcome} ${formatAge(nowMs - last.endedAtMs)} ago${last.message && `: ${last.message}`}`,
+    schedule && formatTiming(job),
+  ];
+  const text = `${oneLine(name)}  ${oneLine(facts.filter(Boolean).join('; '))}`;
+  return hasProblem(job) ? io.paint('red', text) : text;
+}
 
 function formatDrill(
   io: Painter,

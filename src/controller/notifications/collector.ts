@@ -14,6 +14,7 @@ import { addCauses } from './add-causes.ts';
 import type { Observation } from './observation.ts';
 import { observeBackups, observeReplicas, observeSelfBackups } from './observe-backups.ts';
 import { observeFleet } from './observe-fleet.ts';
+import { observeJobs } from './observe-jobs.ts';
 import { RequestObserver } from './observe-requests.ts';
 import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
 
@@ -111,6 +112,7 @@ export class Collector {
     this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     this.#observePart('backups', findings, () => observeBackups(observation, this.#selectBackupStacks(events)));
+    this.#observePart('jobs', findings, () => observeJobs(observation));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
     this.#observePart('stores', findings, () => observeSelfBackups(observation));
     const finishedRequests = this.#observePart('requests', findings, () => this.#requests.observe(observation)) ?? [];

@@ -55,10 +55,18 @@ function describeWork(action: HookAction): { readonly command: readonly string[]
   return { command: [...(entrypoint ?? []), ...(work.command ?? [])], input: [work.service, work.environment] };
 }
 
+/** Lists the files whose change corrects the action. */
+export const listActionScripts = (action: HookAction, files: readonly TreeEntry[]): readonly TreeEntry[] =>
+  listNamedFiles(describeWork(action)?.command ?? [], files);
+
+function listNamedFiles(command: readonly string[], files: readonly TreeEntry[]): readonly TreeEntry[] {
+  const names = new Set(command.flatMap((word) => word.split(/[\s/;&|<>()='"]+/)));
+  return files.filter(({ path }) => names.has(basename(path)));
+}
+
 /** Whether a file that the command names was changed or deleted. */
 function isScriptEdited(command: readonly string[], before: Files, after: Files): boolean {
-  const names = new Set(command.flatMap((word) => word.split(/[\s/;&|<>()='"]+/)));
-  return before.files.some(
-    ({ path, oid }) => names.has(basename(path)) && !after.files.some((file) => file.path === path && file.oid === oid),
+  return listNamedFiles(command, before.files).some(
+    ({ path, oid }) => !after.files.some((file) => file.path === path && file.oid === oid),
   );
 }

@@ -23,6 +23,9 @@ export interface HookRun {
   readonly instance?: string;
 }
 
+/** A job that runs by itself has no phase. */
+export type ActionRun = Omit<HookRun, 'phase'> & { readonly phase: HookPhase | 'job' };
+
 export type ActionResult = 'done' | 'halted' | 'failed' | 'cancelled' | 'skipped';
 
 /** The stored result of one action. */
@@ -124,7 +127,7 @@ export interface HookState {
   readonly ended: { readonly outcome: HookOutcome; readonly message: string; readonly atMs: number } | null;
 }
 
-export function runKey(run: HookRun): string {
+export function runKey(run: ActionRun): string {
   return [run.stack, run.operation, run.phase, run.digest, run.attempt].join('/');
 }
 
@@ -134,7 +137,7 @@ export function actionKey(run: Pick<HookRun, 'stack' | 'phase'>, action: HookAct
 }
 
 /** Builds a container name that is unique to the controller, run, action and attempt. */
-export function jobContainerName(run: HookRun, action: HookAction, attempt: number): string {
+export function jobContainerName(run: ActionRun, action: HookAction, attempt: number): string {
   const name = action.kind === 'job' ? action.job.name : action.kind;
   const identity = [runKey(run), action.id, attempt, ...[run.home, run.instance].filter((part) => part !== undefined)];
   const digest = hashJson(identity).slice(0, 12);

@@ -8,6 +8,6 @@ export function toDashboardLink(publicUrl: string, draft: Draft): string {
 function selectPage({ topic, reason, stack, request }: Draft): string {
   if (reason === 'Removed' || reason === 'Uninstalled') return '';
   if (request !== undefined) return `requests/${encodeURIComponent(request)}`;
-  if (stack !== undefined) return `stacks/${encodeURIComponent(stack)}`;
+  if (stack !== undefined) return `stacks/${encodeURIComponent(stack)}${topic === 'job' ? '/jobs' : ''}`;
   return topic === 'node' ? 'nodes' : topic === 'replication' ? 'backups' : '';
 }

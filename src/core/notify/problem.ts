@@ -56,6 +56,7 @@ export type ProblemKind =
   | 'uninstall'
   | 'backup'
   | 'drill'
+  | 'job'
   | 'replica'
   | 'self-backup'
   | 'node'

@@ -8,6 +8,7 @@ import { mayBeSecret } from '../render/desired.ts';
 import { formatDuration } from '../spec/duration.ts';
 import { type Backup, mergeBackupSettings } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
+import { formatSchedule } from '../status/schedule.ts';
 import { listChangedFiles } from './changed-files.ts';
 
 const PRIVATE_KEY = /\.(?:environment\.|headers\.|body$)/;
@@ -21,7 +22,11 @@ export function readBackupSettings({ layout, backup }: LoadedStack): Partial<Bac
 /** The keys are those of stack.yaml. */
 function readSettings(stack: LoadedStack): object {
   const { suspend, timeoutMs, drift, prune, adopt, onFailure, onDataLeft, oneShotAttempts, dependsOn, group } = stack;
-  const jobs = Object.entries(stack.jobs).map(([name, { apiVersion: _version, kind: _kind, ...job }]) => [name, job]);
+  const copies = stack.previousCopy ? `; each copy runs it, also ${stack.previousCopy}` : '';
+  const jobs = Object.entries(stack.jobs).map(([name, { apiVersion: _version, kind: _kind, ...job }]) => [
+    name,
+    { ...job, schedule: job.schedule && formatSchedule(job.schedule) + copies },
+  ]);
   return {
     jobs: Object.fromEntries(jobs),
     backup: readBackupSettings(stack),

@@ -7,7 +7,7 @@ import { isMap } from '../json.ts';
 import { type Diagnostic, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
 import { WITHOUT_CONTROLS } from '../spec/kinds/common.ts';
 import { type Action, checkHookUrl, type HookPhase } from '../spec/kinds/hooks.ts';
-import type { Job } from '../spec/kinds/job.ts';
+import { isStandalone, type Job } from '../spec/kinds/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import { join } from '../spec/repository-path.ts';
 import { readAppBackup } from './app/render-app.ts';
@@ -46,13 +46,22 @@ export function listDeclaredActions(
   return { listed: [...declared, ...dumps], diagnostics: [] };
 }
 
-/** Declares the phases in which a stack's own `dump` and `restore` jobs run, so that these are checked like hooks. */
-export function withBackupJobs(stack: LoadedStack): LoadedStack {
+/** Declares phases for the jobs that run outside hooks, so that these are checked like hooks. */
+export function withUnhookedJobs(declared: LoadedStack): LoadedStack {
+  const standalone = Object.entries(declared.jobs).flatMap(([job, spec]) => (isStandalone(spec) ? { job } : []));
+  const test = [...(declared.hooks['test'] ?? []), ...standalone];
+  const stack = standalone.length === 0 ? declared : { ...declared, hooks: { ...declared.hooks, test } };
   const { dump, restore } = stack.backup ?? {};
   if (!dump && !restore) return stack;
   const replays = [...(stack.hooks['post_restore'] ?? []), ...(restore ?? []).map((job) => ({ job }))];
   return { ...stack, hooks: { pre_backup: [], ...stack.hooks, post_restore: replays } };
 }
+
+/** Makes the jobs the stack's `test` phase, which accepts every kind of job, so that they are rendered like hooks. */
+export const withJobsAsTest = (stack: LoadedStack, jobs: readonly string[]): LoadedStack => ({
+  ...stack,
+  hooks: { ...stack.hooks, test: jobs.map((job) => ({ job })) },
+});
 
 /** Renders all phases and returns their diagnostics. An error that several phases share is reported once. */
 export const checkRenderedHooks = (stack: LoadedStack, fleet: StacksByName): readonly Diagnostic[] =>

@@ -1,11 +1,21 @@
 // The stored records of a stack: its last successful deploy, its unfinished attempt and its hold. None is kept on
 // containers.
 
+import type { Schedule } from '../status/schedule.ts';
 import type { Desired } from './desired.ts';
 import { haveSameImages, type ImagePins } from './image-pin.ts';
 import type { Placement } from './placement.ts';
 
 export type Role = 'running' | 'completed';
+
+/** A job with `manual` or `schedule`. */
+export interface AppliedJob {
+  readonly name: string;
+  readonly manual: boolean;
+  readonly schedule?: Schedule;
+  /** When this schedule was deployed. Earlier slots are not caught up. */
+  readonly sinceMs: number;
+}
 
 export interface Applied extends Placement {
   readonly stack: string;
@@ -30,6 +40,9 @@ export interface Applied extends Placement {
    * records.
    */
   readonly hooks?: string;
+  readonly jobs?: readonly AppliedJob[];
+  /** The digest of what the jobs outside hooks read, such as their scripts. Absent without such jobs, and in older records. */
+  readonly jobInputs?: string;
   /** Where the containers have anonymous volumes. Stored only for a remote node, which may be unreachable when it matters. */
   readonly anonymousVolumes?: readonly string[];
 }

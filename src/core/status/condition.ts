@@ -36,6 +36,7 @@ export const REASONS = [
   'Held',
   'BackingUp',
   'OutsideWindow',
+  'WaitingForJob',
   'PruneGuarded',
   'HookFailed',
   'RehearsalFailed',

@@ -16,6 +16,7 @@ export type EventReason =
   | 'Bootstrapped'
   | 'ControllerBackedUp'
   | 'ControllerBackupFailed'
+  | 'CommandStarted'
   | 'CountChanged'
   | 'DataAcknowledged'
   | 'Deployed'
@@ -37,6 +38,8 @@ export type EventReason =
   | 'ImageCheckRecovered'
   | 'ImageFound'
   | 'ImageNotFollowed'
+  | 'JobFailed'
+  | 'JobRecovered'
   | 'KeptDataRemoved'
   | 'LeaseLost'
   | 'ProjectSkipped'
@@ -110,6 +113,8 @@ export interface RunRecord {
   readonly output?: readonly string[];
   /** The log of the service that made the run fail, or of the failing one that a rollback replaced. */
   readonly log?: KeptLog;
+  /** The name of the job, if the operation is `job`. */
+  readonly job?: string;
   /** The result of a run whose operation is `rehearsal`. Only such a run can be `inconclusive`. */
   readonly rehearsal?: Rehearsal;
   /** Set if `stack` is the temporary copy of a drill or rehearsal. The history of the fleet omits such a run. */

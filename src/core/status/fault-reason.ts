@@ -103,6 +103,7 @@ export const FAULT_REASONS = {
   REPOSITORY_LOCKED: 'Failed',
   SIGNING_KEY_WRONG: 'Failed',
   HOOK_FAILED: 'HookFailed',
+  JOB_FAILED: 'Failed',
   UPGRADE_REQUIRED: 'UpgradeRequired',
   UPGRADE_FAILED: 'UpgradeFailed',
   REHEARSAL_FAILED: 'RehearsalFailed',

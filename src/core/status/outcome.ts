@@ -27,6 +27,7 @@ export type Outcome =
   | { readonly kind: 'backing-up' }
   | ({ readonly kind: 'waiting' } & UnreadyDependency)
   | { readonly kind: 'outside-window'; readonly nextOpenMs: number; readonly isLowerBound?: true }
+  | { readonly kind: 'waiting-for-job'; readonly job: string }
   | { readonly kind: 'prune-guarded'; readonly message: string }
   | { readonly kind: 'superseded' }
   | HoldOutcome<'suspended'>

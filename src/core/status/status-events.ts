@@ -16,6 +16,7 @@ const BENIGN_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Stopped',
   'Held',
   'OutsideWindow',
+  'WaitingForJob',
   'DependencyNotReady',
   'Progressing',
   'Superseded',
@@ -28,6 +29,7 @@ const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Stopped',
   'Held',
   'OutsideWindow',
+  'WaitingForJob',
   'DependencyNotReady',
 ]);
 const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);

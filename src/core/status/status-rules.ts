@@ -41,6 +41,8 @@ function ruleFor<K extends OutcomeKind>(
 const HEALTH_RECHECK_MS = 5_000;
 /** No engine event marks the end of a backup. */
 const BACKUP_RECHECK_MS = 1_000;
+/** The end of a job normally triggers a reconcile. The stack may also begin to fail, which ends the wait. */
+const JOB_RECHECK_MS = 10_000;
 
 const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';
 
@@ -125,6 +127,10 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['outside-window'], {
     description: 'a change whose window never opens waits for a new revision',
     result: () => wait('OutsideWindow', 'no deploy window will open again', 'never'),
+  }),
+  ruleFor(['waiting-for-job'], {
+    description: 'a change waits until a running job has ended',
+    result: ({ job }) => wait('WaitingForJob', `waiting for job ${job}`, { afterMs: JOB_RECHECK_MS }),
   }),
   ruleFor(['superseded'], {
     description: 'a superseded deploy is requeued immediately',

@@ -31,6 +31,7 @@ import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts
 import { openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
+import { waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
@@ -100,11 +101,14 @@ export const createBackupAction =
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
+  // A scheduled backup stays due instead, because a wait would keep its stack from being healed.
+  const endTurn = options.isNested || options.trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
   // A failed move archives its target, whose first deploy has not succeeded.
   const isRescue = options.isNested === true && options.move !== undefined;
   const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
   const { signal, isNested, move: request } = options;
+  endTurn?.();
   return withStackRun(
     deps,
     { operation: isNested ? 'backup-step' : 'backup', stack, request, desired: applied.desired },

@@ -31,6 +31,7 @@ import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phas
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
+import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import { findHandovers } from '../reconcile/handover.ts';
@@ -92,6 +93,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
     (evaluated): GateEntry => ({
       operation: isNested ? 'deploy-step' : getDeployKind(evaluated),
       stack: evaluated.name,
+      ignoresJobs: overtakesJobs(options.ctx.deps, evaluated),
     }),
   );
   return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) =>

@@ -1,4 +1,4 @@
-// Detects the states in which a stack belongs to a request or restore, or has been replaced by one.
+// Detects the states in which a stack belongs to a request or restore, has been replaced by one, or runs a job.
 
 import type { FaultCode, FaultData } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -6,6 +6,7 @@ import { isClaimed } from '../../core/request/lifecycle.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { mayMountPath } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { type RunningJob, toJobId } from '../../state/records/job.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listChangedStacks } from '../../state/request-subjects.ts';
@@ -20,6 +21,8 @@ export interface GuardSubject {
   readonly request?: string | null | undefined;
   /** The version whose mounts the operation opens. */
   readonly desired?: Desired;
+  /** Set for work that goes on beside a running job, such as the fix for a failing stack. */
+  readonly ignoresJobs?: boolean;
   /** The unfinished restores, if the caller has loaded them for many stacks or before an observation. */
   readonly restoring?: readonly RestoreRecord[] | undefined;
 }
@@ -44,6 +47,7 @@ export const BLOCKING_STATES = {
   replaced: detectReplacement,
   'replacement-pending': detectPendingReplacement,
   switch: detectSwitch,
+  job: detectJob,
 } satisfies Record<string, Detector>;
 
 export type BlockingState = keyof typeof BLOCKING_STATES;
@@ -125,4 +129,17 @@ function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject)
     return { code: 'LOCK_HELD', reason, data: { restore, cure: KEEP_RUNNING } };
   }
   return null;
+}
+
+/** Without `stack`, lists those of the whole fleet. */
+export const listRunningJobs = ({ state }: Pick<Dependencies, 'state'>, stack?: string): readonly RunningJob[] =>
+  state.stack.jobs.list(stack === undefined ? '' : toJobId(stack, '')).flatMap(({ running }) => running ?? []);
+
+/** A job holds no lease of its stack, and outlives the process that started it. */
+function detectJob(deps: Dependencies, { stack, ignoresJobs }: GuardSubject): Blocker | null {
+  const [running] = ignoresJobs ? [] : listRunningJobs(deps, stack);
+  if (!running) return null;
+  const job = running.action.job.name;
+  const cure = `wait until \`windlass get ${stack}\` shows that the job has ended`;
+  return { code: 'LOCK_HELD', reason: `job ${job} is running`, data: { job, cure } };
 }

@@ -9,19 +9,21 @@ import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } 
  */
 export const BLOCKED_BY = {
   // A new version would invalidate the stored plan of a claimed request, whose approvals are already spent.
-  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim'],
-  prune: ['restore', 'move', 'claim'],
+  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'job'],
+  prune: ['restore', 'move', 'claim', 'job'],
+  // A request waits for running jobs before its claim, which then keeps new ones out.
+  job: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch'],
   // These leave the deployed version as it is, so a claim does not block them.
   heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch'],
   start: ['restore', 'replaced', 'move', 'stopped-for-move'],
   scale: ['restore', 'replaced', 'move', 'stopped-for-move'],
   hooks: ['restore', 'replaced', 'move', 'stopped-for-move'],
-  backup: ['restore', 'move', 'stopped-for-move', 'switch'],
+  backup: ['restore', 'move', 'stopped-for-move', 'switch', 'job'],
   // Stopping never adds a writer.
   stop: ['restore'],
   resume: ['restore', 'move', 'replacement-pending'],
   'resolve-files': ['restore'],
-  restore: ['restore'],
+  restore: ['restore', 'job'],
   // These run inside an operation that has passed its own row and holds the lease. Every deploy and heal has such a step.
   'deploy-step': ['switch'],
   'backup-step': ['stopped-for-move', 'switch'],

@@ -1,7 +1,7 @@
 // Wires a hook run to its stack's engine, secrets, journal and runtime refs.
 
 import { Fault } from '../../core/fault.ts';
-import type { HookState } from '../../core/hook/run-state.ts';
+import type { HookRun, HookState } from '../../core/hook/run-state.ts';
 import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
@@ -38,7 +38,7 @@ import { isOneShot } from './validate-references.ts';
  */
 export function createRestoreOnlyDeps(
   parent: OperationContext,
-  { run, captured }: HookState,
+  { run, captured }: Pick<HookState, 'captured'> & { readonly run: Pick<HookRun, 'stack' | 'project'> },
   note: HookDeps['note'],
 ): HookDeps {
   const ctx = parent.forStack(run.stack);

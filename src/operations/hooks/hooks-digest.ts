@@ -18,13 +18,13 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const digests = new WeakMap<LoadedStack, string>();
 
-/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks, dump jobs or backup.yaml. */
+/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has none of them. */
 export function computeHooksDigest(stack: LoadedStack): string {
   const cached = digests.get(stack);
   if (cached !== undefined) return cached;
   const ofApp = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;
   const backup = hasDumpJobs(stack.backup) ? [ofApp, stack.backup] : ofApp;
-  const isEmpty = Object.keys(stack.hooks).length === 0 && backup === undefined;
+  const isEmpty = Object.keys({ ...stack.hooks, ...stack.jobs }).length === 0 && backup === undefined;
   const digest = isEmpty
     ? ''
     : createHash('sha256')

@@ -4,7 +4,7 @@ import { flattenActions, type HookAction } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
-import { checkRenderedHooks, renderHooks, withBackupJobs } from '../../core/render/hooks.ts';
+import { checkRenderedHooks, renderHooks, withUnhookedJobs } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnostics } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
@@ -21,6 +21,14 @@ const cache = new WeakMap<
   { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
 
+/** A temporary copy runs no job by itself, and may lack the services of one. */
+const withoutTriggers = (stack: LoadedStack): LoadedStack => ({
+  ...stack,
+  jobs: Object.fromEntries(
+    Object.entries(stack.jobs).map(([name, { manual: _manual, schedule: _schedule, ...job }]) => [name, job]),
+  ),
+});
+
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function validateHooks(
   deps: Dependencies,
@@ -28,16 +36,17 @@ export async function validateHooks(
   snapshot: FleetSnapshot,
   desired: Desired,
 ): Promise<readonly Diagnostic[]> {
-  if (Object.keys(withBackupJobs(stack).hooks).length === 0) return [];
+  if (Object.keys(withUnhookedJobs(stack).hooks).length === 0) return [];
   const applied = deps.store.applied(stack.name);
   const cached = cache.get(desired);
   const atMs = applied?.atMs ?? 0;
   if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
+  const isCopy = desired.sandbox !== undefined || deps.source.variant?.(snapshot.revision.commit)?.only !== undefined;
   const diagnostics = [
-    ...checkRenderedHooks(withBackupJobs(stack), snapshot.fleet.stacks),
-    ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })).filter(
-      ({ severity }) => severity === 'error',
-    ),
+    ...checkRenderedHooks(withUnhookedJobs(stack), snapshot.fleet.stacks),
+    ...(
+      await validateHookReferences(deps, isCopy ? withoutTriggers(stack) : stack, snapshot, desired, { applied })
+    ).filter(({ severity }) => severity === 'error'),
   ];
   cache.set(desired, { stack, atMs, diagnostics });
   return diagnostics;
@@ -55,7 +64,7 @@ export async function validateHookReferences(
   deployed: { readonly applied: Applied | null } | null,
 ): Promise<readonly Diagnostic[]> {
   const applied = deployed?.applied ?? null;
-  const checked = withBackupJobs(stack);
+  const checked = withUnhookedJobs(stack);
   const diagnostics = (Object.keys(checked.hooks) as HookPhase[]).flatMap((phase) =>
     flattenActions(renderHooks(checked, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
       [

@@ -9,12 +9,17 @@ import { listNodeData } from '../reconcile/node-data.ts';
 export function abandonStack(ctx: OperationContext, applied: Applied, signal: AbortSignal): Promise<RunRecord> {
   const { state, redact } = ctx.deps;
   const { stack, revision, desired } = applied;
-  return withStackRun(ctx.deps, { operation: 'prune', stack }, { signal, outermost: true }, async (_signal, run) => {
-    const data = await listNodeData(state, (node) => ctx.forNode(node).deps, applied);
-    run.start({ operation: 'uninstall', trigger: 'prune', revision, digest: desired.digest });
-    if (data.length > 0) state.stack.leftData.put(stack, data.map(redact));
-    state.clearStack(stack, 'uninstall');
-    const message = `only its record was deleted, because node ${getNodeName(stack)} is not configured; its containers were not touched`;
-    return run.finish('succeeded', message);
-  });
+  return withStackRun(
+    ctx.deps,
+    { operation: 'prune', stack, ignoresJobs: true },
+    { signal, outermost: true },
+    async (_signal, run) => {
+      const data = await listNodeData(state, (node) => ctx.forNode(node).deps, applied);
+      run.start({ operation: 'uninstall', trigger: 'prune', revision, digest: desired.digest });
+      if (data.length > 0) state.stack.leftData.put(stack, data.map(redact));
+      state.clearStack(stack, 'uninstall');
+      const message = `only its record was deleted, because node ${getNodeName(stack)} is not configured; its containers were not touched`;
+      return run.finish('succeeded', message);
+    },
+  );
 }

@@ -7,7 +7,7 @@ import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { isWithin } from '../../core/paths.ts';
-import { renderHooks, withBackupJobs } from '../../core/render/hooks.ts';
+import { renderHooks, withUnhookedJobs } from '../../core/render/hooks.ts';
 import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
@@ -38,8 +38,8 @@ export function listContainerJobs({
   jobsByFleet.set(snapshot.fleet, jobsByStack);
   const jobs =
     jobsByStack.get(stack) ??
-    ([...new Set([...Object.keys(withBackupJobs(stack).hooks), 'pre_backup'])] as HookPhase[])
-      .flatMap((phase) => flattenActions(renderHooks(withBackupJobs(stack), snapshot.fleet.stacks, phase).actions))
+    ([...new Set([...Object.keys(withUnhookedJobs(stack).hooks), 'pre_backup'])] as HookPhase[])
+      .flatMap((phase) => flattenActions(renderHooks(withUnhookedJobs(stack), snapshot.fleet.stacks, phase).actions))
       .flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
   jobsByStack.set(stack, jobs);
   return jobs;

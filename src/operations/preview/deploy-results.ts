@@ -21,6 +21,7 @@ const GATE_SETTING = /^(?:suspend|adopt|onDataLeft|safeUpdates)/;
 const WAITING_REASONS: readonly Reason[] = [
   'DependencyNotReady',
   'OutsideWindow',
+  'WaitingForJob',
   'PruneGuarded',
   'DriftDetected',
   'Stopped',

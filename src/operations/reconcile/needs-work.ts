@@ -3,6 +3,7 @@
 import type { Applied } from '../../core/state/applied.ts';
 import { computeHooksDigest } from '../hooks/hooks-digest.ts';
 import { dropRecordedUpdates, hasImageUpdates } from '../images/stack-images.ts';
+import { digestJobInputs } from '../jobs/deployed-jobs.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Whether the stack needs a deploy, even if only to update its applied record. */
@@ -16,5 +17,6 @@ export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): 
   if (hasImageUpdates(dropRecordedUpdates(evaluated.images, applied))) return false;
   // The record decides whether the stack is pruned, because by then its declaration is gone.
   if (applied.prune !== evaluated.stack.prune) return false;
+  if (applied.jobInputs !== undefined && applied.jobInputs !== digestJobInputs(evaluated)) return false;
   return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);
 }

@@ -22,6 +22,7 @@ import type { OperationContext } from '../context.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { withLeases } from '../guards/with-leases.ts';
 import { endRequestPhases } from '../hooks/end-open-phases.ts';
+import { findJobBeforeRequest } from '../jobs/wait-for-jobs.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
@@ -116,6 +117,12 @@ export async function claimAndExecute(
         // Nothing is awaited between this check and the claim, which keeps further deploys out.
         if (listChangedStacks(work).some(isBusy) || fingerprintDeployed(ctx, stacks) !== deployed)
           return 'the stack is being deployed';
+        // A recovery must not wait for a job on the node that it replaces.
+        const awaited = findJobBeforeRequest(
+          deps,
+          work.operation === 'recover' ? listRestoreTargets(work) : listChangedStacks(work),
+        );
+        if (awaited !== null) return awaited;
         // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
         state.request.intents.put(evaluated.id, work);
         const claim = { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest };

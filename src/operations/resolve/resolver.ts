@@ -139,7 +139,7 @@ export class Resolver {
   async resolveForJob(
     stack: LoadedStack,
     snapshot: FleetSnapshot,
-    jobService: string,
+    jobService: string | undefined,
     signal: AbortSignal | undefined,
     secretUse: ResolveRequest['secretUse'] = 'mint',
   ): Promise<{ readonly desired: Desired; readonly model: Model }> {

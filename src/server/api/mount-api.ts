@@ -90,7 +90,7 @@ class Api {
       };
       // A wait ends when its client leaves, but an action must finish.
       const stop = route.method === 'GET' ? signal : request.call.stop;
-      const handle = () => route.handle({ ...request, call: { ...request.call, stop, note } });
+      const handle = () => route.handle({ ...request, send, call: { ...request.call, stop, note } });
       const result = route.method === 'GET' ? handle() : this.#runAction(route, request, handle);
       work = result.then((value) => send(createMessage('result', value)));
       return work;
@@ -138,13 +138,13 @@ class Api {
 
   async #runAction<Result>(
     route: Route,
-    { caller, stacks, body }: Request,
+    { caller, stacks, body, params }: Request,
     handle: () => Promise<Result>,
   ): Promise<Result> {
     const { serving } = this.#app;
     if (this.#context.stop.aborted) throw refuseBusy('the controller is shutting down');
     if (this.#runningActions >= MAX_RUNNING_ACTIONS) throw refuseBusy('too many actions are running');
-    const action = typeof route.action === 'function' ? route.action(body) : (route.action ?? route.id);
+    const action = typeof route.action === 'function' ? route.action(body, params) : (route.action ?? route.id);
     const record = async (failure?: string): Promise<void> => {
       for (const stack of stacks.length > 0 ? stacks : [null])
         await serving.recordAction({ stack, action, actor: caller.name, failure });

@@ -15,6 +15,7 @@ import type { RequestReviews } from '../../app/requests/review.ts';
 import type { StackStatus } from '../../app/stacks/details.ts';
 import type { RunSummary } from '../../app/stacks/history.ts';
 import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
+import type { JobOutput } from '../../app/stacks/jobs.ts';
 import type { ContainerLogLine } from '../../app/stacks/logs.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
@@ -78,6 +79,8 @@ export interface ApiResults {
   restartStack: ResultOf<App['stacks']['restart']>;
   acknowledgeData: ResultOf<App['stacks']['acknowledge']>;
   backUpStack: ResultOf<App['backups']['create']>;
+  runJob: ResultOf<App['jobs']['run']>;
+  getJobLog: ResultOf<App['jobs']['log']>;
   cliResolveAddress: readonly string[];
   cliPlan: { readonly result: PlanResult; readonly details: PlanDetailsJson };
   cliDiff: { readonly result: DiffResult; readonly details: DiffDetailsJson };
@@ -92,6 +95,8 @@ export interface ApiResults {
 
 /** The data of each server-sent event, by the event's name. */
 export interface StreamMessages {
+  /** A line that a job has printed. */
+  output: JobOutput;
   /** The first message of the event stream. Every event after `seq` and every later change of a stack follows. */
   ready: { readonly seq: number };
   /** Its ID is the event's `seq`. */

@@ -2,7 +2,7 @@
 import type { App } from '../../app/app.ts';
 import type { Call } from '../../app/call.ts';
 import type { AddressOptions } from '../../app/stacks/address.ts';
-import type { AccessRole, Caller } from '../context.ts';
+import type { AccessRole, Caller, EventStream } from '../context.ts';
 import type { EventHub } from './event-hub.ts';
 import type { MessageName, StreamReply } from './messages.ts';
 import type { Parameters, ValuesOf } from './parameters.ts';
@@ -36,6 +36,8 @@ export interface RouteRequest<Query, Body> {
   /** Its signals abort at shutdown, but not when the client disconnects: the work may be shared, or must finish. */
   readonly call: Call;
   readonly events: EventHub;
+  /** Set if the answer is a stream of progress. */
+  readonly send?: EventStream['send'];
   /** Turns a stack's address into IDs. Throws NOT_FOUND if it is malformed, and USAGE if it is ambiguous. */
   readonly resolveAddress: (address: string, options?: AddressOptions) => Promise<readonly string[]>;
   /** What a route's `cost` does, for a handler that is expensive only with some parameters. */
@@ -62,7 +64,7 @@ interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters,
    */
   readonly cost?: Cost;
   /** Names a POST in the event that records it. */
-  readonly action?: string | ((body: ValuesOf<Body>) => string);
+  readonly action?: string | ((body: ValuesOf<Body>, params: Readonly<Record<string, string>>) => string);
   /**
    * Always answers with the events `note` and `result`, whose heartbeats keep a proxy from ending a long request. Every
    * POST does so if the client accepts events.

@@ -3,6 +3,7 @@ import type { Route } from './route.ts';
 import { ACTION_ROUTES } from './routes-actions.ts';
 import { CLI_ROUTES } from './routes-cli.ts';
 import { FLEET_ROUTES } from './routes-fleet.ts';
+import { JOB_ROUTES } from './routes-jobs.ts';
 import { STACK_DETAIL_ROUTES } from './routes-stack-details.ts';
 import { STACK_ROUTES } from './routes-stacks.ts';
 import { STREAM_ROUTES } from './routes-streams.ts';
@@ -13,5 +14,6 @@ export const ROUTES: readonly Route[] = [
   ...STACK_DETAIL_ROUTES,
   ...STREAM_ROUTES,
   ...ACTION_ROUTES,
+  ...JOB_ROUTES,
   ...CLI_ROUTES,
 ];

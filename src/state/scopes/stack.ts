@@ -19,6 +19,7 @@ import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule }
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
 import type { BuiltImage, ImageCheck } from '../records/images.ts';
+import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
 import type { StoredRehearsal } from '../records/rehearsal.ts';
@@ -100,6 +101,15 @@ export function defineStackScope(store: StateStore) {
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */
     hookLogs: define<StoredActionLog>('hook-log/', { isNested: true, clearOn: 'always' }),
+
+    /** The ID of these four is `STACK/JOB`. */
+    jobs: define<JobRecord>('job/', { isNested: true, clearOn: 'always' }),
+    jobLogs: define<string>('job-log/', { isNested: true, clearOn: 'always' }),
+    jobPauses: define<JobPause>('job-pause/', { isNested: true, clearOn: 'always' }),
+    /** The ID of the run that a commit has corrected, and that the process which follows it must stop. */
+    jobStops: define<string>('job-stop/', { isNested: true, clearOn: 'always' }),
+    /** Until when waiting work goes before the next slot. The ID is `STACK/command` or `STACK/request`. */
+    jobWaiters: define<number>('job-waiter/', { isNested: true, clearOn: 'always' }),
 
     backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),
     backupFailures: define<FailingBackup>('backup-failing/'),

@@ -418,3 +418,24 @@ describe('backups and requests', () => {
     expect([other.take(), errors.take()]).toEqual([[], ['notice RequestFailed first']]);
   });
 });
+
+it('reports a failed job once for each copy, without its output, until it succeeds', async () => {
+  const job = (script: string) => ({
+    'stacks/shop/bill.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nschedule: "* * * * *"\nscript: ${script}\n`,
+  });
+  const nodes = [...fleet.sim.deps.nodePorts.keys()].filter((node) => node !== 'local').slice(0, 2);
+  const stack = `apiVersion: windlass/v1\nkind: Stack\nnodes: [${nodes}]\n`;
+  await deploy({ [SHOP]: compose(), 'stacks/shop/stack.yaml': stack, ...job('echo customer; exit 1') });
+  const take = () =>
+    all
+      .take()
+      .filter((message) => message.includes('Job'))
+      .sort();
+  await fleet.wait(125_000);
+  expect(nodes).toHaveLength(2);
+  expect(take()).toEqual(nodes.map((node) => `firing JobFailed shop@${node}`).sort());
+  expect(JSON.stringify(all.delivered)).not.toContain('customer');
+  fleet.push(job('exit 0'));
+  await fleet.wait(65_000);
+  expect(take()).toEqual(nodes.map((node) => `resolved JobRecovered shop@${node}`).sort());
+});

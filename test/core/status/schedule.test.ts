@@ -34,6 +34,24 @@ describe('a schedule', () => {
   });
 });
 
+describe('daylight saving time', () => {
+  it.each([
+    ['30 2 * * *', 'Europe/Berlin', ['03-28T01:30', '03-29T01:30', '03-30T00:30']],
+    ['30 2 * * *', 'Europe/Berlin', ['10-24T00:30', '10-25T00:30', '10-26T01:30']],
+    ['30 2,3 * * *', 'Europe/Berlin', ['03-28T02:30', '03-29T01:30', '03-30T00:30']],
+    ['30 * * * *', 'Europe/Berlin', ['10-24T23:30', '10-25T00:30', '10-25T01:30', '10-25T02:30']],
+    ['* * * * *', 'Europe/Berlin', ['03-29T00:59', '03-29T01:00', '03-29T01:01']],
+    ['* * * * *', 'Europe/Berlin', ['10-25T00:59', '10-25T01:00', '10-25T01:01']],
+    ['30 1 * * *', 'America/New_York', ['10-31T05:30', '11-01T05:30', '11-02T06:30']],
+    ['15 2 * * *', 'Australia/Lord_Howe', ['10-02T15:45', '10-03T15:45', '10-04T15:15']],
+  ])('runs %s in %s at %j, from whenever it is asked', (cron, timezone, times) => {
+    const runs = times.map((time) => Date.parse(`2026-${time}Z`));
+    // Going backwards keeps an earlier answer from being reused.
+    for (let atMs = runs.at(-1) - 1; atMs >= runs[0]; atMs -= Math.min((runs[1] - runs[0]) / 2, 25 * 60_000))
+      expect(nextRunMs({ cron, timezone }, atMs)).toBe(runs.find((runMs) => runMs > atMs));
+  });
+});
+
 describe('the backoff after a failed backup', () => {
   it('doubles from a minute to an hour', () => {
     expect([1, 2, 3, 6, 7, 50].map((failures) => backoffMs(failures, 0.5, DISRUPTIVE_BACKOFF) / 60_000)).toEqual([

@@ -258,4 +258,17 @@ export function describeStack(ui: Dashboard): void {
       await page.getByText('There is no such stack').waitFor();
     });
   });
+
+  describe('the jobs of a stack', () => {
+    it('starts a manual job, and shows its result and its output as text', async () => {
+      const page = await open('shop', 'jobs');
+      await findButton(page, 'Run now').click();
+      await findButton(page, 'Run').click();
+      await findPanel(page, 'Job reindex')
+        .getByText(/^Succeeded after/)
+        .waitFor({ timeout: 120_000 });
+      await findLog(page).getByText(`indexed ${MARKUP}`).waitFor();
+      await ui.checkLayout(page, 'stack-jobs');
+    });
+  });
 }

@@ -13,6 +13,7 @@ import { repairDrift } from '../../../src/operations/deploy/repair-drift.ts';
 import { BLOCKING_STATES } from '../../../src/operations/guards/blocking-states.ts';
 import { BLOCKED_BY } from '../../../src/operations/guards/find-blocker.ts';
 import { withGate } from '../../../src/operations/guards/with-stack-run.ts';
+import { runJob } from '../../../src/operations/jobs/run-job.ts';
 import { markReplaced } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -27,6 +28,7 @@ const FILES = {
   'shop/compose.yaml': compose('busybox:1'),
   'shop/stack.yaml':
     'apiVersion: windlass/v1\nkind: Stack\nhooks: { test: [{ sleep: 1s }] }\nbackup: { schedule: "* * * * *" }\n',
+  'shop/work.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: sleep 40\n',
   'blog/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n',
 };
 
@@ -63,7 +65,7 @@ class Fleet {
   }
 
   get containers() {
-    return this.sim.world.containersOf(stack);
+    return this.sim.world.containersOf(stack).filter(({ name }) => !name.includes('-job-'));
   }
 
   storeRequest(state: string, operation: string, plan: object): void {
@@ -93,7 +95,7 @@ class Fleet {
   }
 }
 
-const STATES: Record<string, (fleet: Fleet) => void> = {
+const STATES: Record<string, (fleet: Fleet) => unknown> = {
   none: () => {},
   'never claimed': (fleet) => fleet.storeRequest('scheduled', 'move', { stack, target: 'store' }),
   'cloned from': (fleet) => fleet.storeRequest('executing', 'clone', { stack, target: 'store' }),
@@ -123,6 +125,12 @@ const STATES: Record<string, (fleet: Fleet) => void> = {
     deps.state.request.switchLocks.put('r1', { restore: 'r1', stack: 'x', dependents: [], locations: ['shop_data'] }),
   'switch, dependent': ({ deps }) =>
     deps.state.request.switchLocks.put('r1', { restore: 'r1', stack: 'x', dependents: [stack], locations: [] }),
+  async job({ sim, ctx }) {
+    const detach = AbortSignal.abort();
+    await expect(sim.run(runJob(ctx, stack, 'work', { signal, detach, trigger: 'test' }))).rejects.toMatchObject({
+      code: 'CANCELLED',
+    });
+  },
 };
 
 interface Attempt {
@@ -199,6 +207,7 @@ const OPERATIONS: Record<string, Attempt> = {
     isDone: ({ containers }) => containers.length === 2,
   },
   hooks: { run: ({ app }) => app.hooks.run({ stack, phase: 'test' }, CALL), isDone: (fleet) => fleet.hasRun('test') },
+  job: { run: ({ app }) => app.jobs.run({ stack, job: 'work' }, CALL) },
   'backup: command': {
     run: ({ app }) => app.backups.create({ stack }, CALL),
     isDone: (fleet) => fleet.hasRun('backup'),
@@ -224,32 +233,33 @@ const OPERATIONS: Record<string, Attempt> = {
  * `.` runs, `h` is left held or waiting, `L` fails with LOCK_HELD, and `U` with USAGE.
  */
 const EXPECTED = `
-  deploy: apply            . . .  h h  h  h h  h h  L L
-  deploy: reconcile        . . .  h h  h  h h  h h  h L
-  deploy: rollback         . . .  h h  h  h h  h h  h L
-  deploy: controller       . . .  h h  h  h h  h h  h h
-  deploy: planned earlier  . . .  L L  L  L L  U U  L L
-  heal: apply              . . .  . .  h  h h  h h  L L
-  heal: controller         . . .  . .  h  h h  h h  h h
-  heal: partial            . . .  . .  L  L L  U U  L L
-  prune: apply             . . .  L L  L  L .  . .  . L
-  prune: named             . . .  L L  L  L .  . .  . L
-  prune: controller        . . .  h h  h  h .  . .  . h
-  start: start             . . .  . .  L  L L  U U  . L
-  start: restart           . . .  . .  L  L L  U U  . L
-  stop                     . . .  . .  L  . .  . .  . L
-  scale                    . . .  . .  L  L L  U U  . L
-  hooks                    . . .  . .  L  L L  U U  . L
-  backup: command          . . .  . .  L  L L  . .  L L
-  backup: controller       . . .  . .  h  h h  . .  h h
-  resume: command          . . .  . .  L  L .  . U  . .
-  resume: API              . . .  . .  L  L L  L L  . .
-  resolve-files            . . .  . .  L  . .  . .  . L
-  deploy-step              . . .  . .  .  . .  . .  L L
-  backup-step              . . .  . .  .  . L  . .  L .
-  restore                  . . .  . .  L  . .  . .  . L
-  drill                    . . .  . .  .  . .  . .  . L
-  crash-recovery           . . .  . .  .  . .  . .  . L
+  deploy: apply            . . .  h h  h  h h  h h  L L  .
+  deploy: reconcile        . . .  h h  h  h h  h h  h L  .
+  deploy: rollback         . . .  h h  h  h h  h h  h L  .
+  deploy: controller       . . .  h h  h  h h  h h  h h  h
+  deploy: planned earlier  . . .  L L  L  L L  U U  L L  L
+  heal: apply              . . .  . .  h  h h  h h  L L  .
+  heal: controller         . . .  . .  h  h h  h h  h h  .
+  heal: partial            . . .  . .  L  L L  U U  L L  .
+  prune: apply             . . .  L L  L  L .  . .  . L  .
+  prune: named             . . .  L L  L  L .  . .  . L  L
+  prune: controller        . . .  h h  h  h .  . .  . h  h
+  start: start             . . .  . .  L  L L  U U  . L  .
+  start: restart           . . .  . .  L  L L  U U  . L  .
+  stop                     . . .  . .  L  . .  . .  . L  .
+  scale                    . . .  . .  L  L L  U U  . L  .
+  hooks                    . . .  . .  L  L L  U U  . L  .
+  job                      . . .  L L  L  L L  U U  L L  .
+  backup: command          . . .  . .  L  L L  . .  L L  .
+  backup: controller       . . .  . .  h  h h  . .  h h  h
+  resume: command          . . .  . .  L  L .  . U  . .  .
+  resume: API              . . .  . .  L  L L  L L  . .  .
+  resolve-files            . . .  . .  L  . .  . .  . L  .
+  deploy-step              . . .  . .  .  . .  . .  L L  .
+  backup-step              . . .  . .  .  . L  . .  L .  .
+  restore                  . . .  . .  L  . .  . .  . L  L
+  drill                    . . .  . .  .  . .  . .  . L  .
+  crash-recovery           . . .  . .  .  . .  . .  . L  .
 `;
 const ROWS = EXPECTED.trim()
   .split('\n')
@@ -269,7 +279,7 @@ describe.each(ROWS)('$name', ({ name, cells }) => {
     const { prepare, run, isDone } = OPERATIONS[name];
     const fleet = await Fleet.deploy();
     await fleet.sim.run(Promise.resolve(prepare?.(fleet)));
-    STATES[state](fleet);
+    await STATES[state](fleet);
     const error = await fleet.sim.run(run(fleet)).then(
       () => undefined,
       (thrown) => thrown,

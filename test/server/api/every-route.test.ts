@@ -53,6 +53,8 @@ hooks:
     volumes: ["data:/data", "./site.conf:/site.conf:ro"]
 volumes: { data: {} }
 `,
+  'stacks/shop/show.job.yaml':
+    'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: web\ncommand: printenv\nmanual: true\n',
   'stacks/shop/site.conf': `greeting ${greeting}\n`,
 });
 
@@ -91,6 +93,8 @@ async function createFleet() {
   restart();
   expect(await windlass(sim, ['hooks', 'run', 'shop', 'test'])).toMatchObject({ code: 0 });
   restart();
+  expect(await windlass(sim, ['job', 'run', 'shop', 'show'])).toMatchObject({ code: 0 });
+  restart();
   const { archive } = await sim.run(new App(sim.deps).backups.create({ stack: 'shop' }, QUIET_CALL));
   fleet.commit(declareShop('goodbye'));
   fleet.request(REQUEST);
@@ -109,6 +113,7 @@ it('guards, documents and redacts every route', async () => {
     archive,
     run: `${lastHook?.phase}-${lastHook?.startedAtMs}`,
     phase: 'test',
+    job: 'show',
   };
   const fill = (path: string): string => path.replace(/[:{](\w+)\}?/g, (_, name: string) => samples[name] ?? name);
   const scan = (what: string, text: string): string => {
@@ -144,7 +149,7 @@ it('guards, documents and redacts every route', async () => {
   // A new action must be added here on purpose: none may restore, purge, approve or reveal.
   const actions = inApi.filter(({ method }) => method !== 'GET').map(({ path }) => path.split('/').at(-1));
   expect(new Set(actions)).toEqual(
-    new Set(['reconcile', 'suspend', 'resume', 'backups', 'rollback', 'restart', 'acknowledge']),
+    new Set(['reconcile', 'suspend', 'resume', 'backups', 'rollback', 'restart', 'acknowledge', 'run']),
   );
   const lastEvents = sim.deps.store.events({ limit: 1 });
   for (const { method, path } of mounted) {
@@ -207,7 +212,8 @@ it('guards, documents and redacts every route', async () => {
       expectDocumentedResult(route, JSON.parse(text));
     }
   }
-  for (const id of ['getLogs', 'getHookLog', 'listStackRuns']) expect(bodies[id], id).toContain('value [redacted]');
+  for (const id of ['getLogs', 'getHookLog', 'getJobLog', 'listStackRuns'])
+    expect(bodies[id], id).toContain('value [redacted]');
   for (const id of ['diffStack', 'diffStackFiles', 'planFleet']) expect(bodies[id], id).toContain('goodbye');
   expect(sim.deps.store.events({ limit: 1 })).toEqual(lastEvents);
 

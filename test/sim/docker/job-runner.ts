@@ -99,6 +99,9 @@ export function openSimJobRunner(world: SimWorld): JobRunner {
       }
     },
 
+    attach: () => Promise.reject(new Error('the simulated engine has no terminals')),
+    exec: () => Promise.reject(new Error('the simulated engine has no terminals')),
+
     async find(name, signal) {
       await assertReachable(signal);
       const container = findContainer(name);

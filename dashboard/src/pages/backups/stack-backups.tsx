@@ -107,7 +107,7 @@ function Schedules({
   const formatSchedule = (schedule: string | null | undefined, timezone = 'UTC') =>
     schedule ? (
       <>
-        <span className="mono">{schedule}</span> in UTC
+        <span className="mono">{schedule}</span> in {timezone}
       </>
     ) : (
       'None'

@@ -56,11 +56,11 @@ export class FrameReader {
   #header = Buffer.alloc(0);
   #stream: LogLine['stream'] = 'stdout';
   #remainingBytes = 0;
-  readonly #onStdout: ((bytes: Buffer) => void) | undefined;
+  readonly #onBytes: Record<LogLine['stream'], ((bytes: Buffer) => void) | undefined>;
 
-  /** With `onStdout`, only standard error is split into lines. */
-  constructor(onStdout?: (bytes: Buffer) => void) {
-    this.#onStdout = onStdout;
+  /** A stream that has a listener is not split into lines. */
+  constructor(stdout?: (bytes: Buffer) => void, stderr?: (bytes: Buffer) => void) {
+    this.#onBytes = { stdout, stderr };
   }
 
   push(chunk: Buffer): LogLine[] {
@@ -71,7 +71,8 @@ export class FrameReader {
         const part = rest.subarray(0, this.#remainingBytes);
         this.#remainingBytes -= part.length;
         rest = rest.subarray(part.length);
-        if (this.#onStdout && this.#stream === 'stdout') this.#onStdout(part);
+        const onBytes = this.#onBytes[this.#stream];
+        if (onBytes) onBytes(part);
         else
           for (const { text } of this.#splitters[this.#stream].push(part)) lines.push({ stream: this.#stream, text });
         continue;

@@ -72,6 +72,7 @@ export interface JobContainerSpec {
   /** The resolved project, which supplies the network and volume definitions. */
   readonly project: ComposeProject;
   readonly sandbox?: Sandbox | undefined;
+  readonly interactive?: JobInput['interactive'];
 }
 
 /** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
@@ -119,6 +120,7 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
     service,
     project,
     sandbox: desired.sandbox,
+    interactive: input.interactive,
   };
 }
 

@@ -5,7 +5,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { JobContainerFile, JobContainerSpec } from './container-spec.ts';
 
 export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): object {
-  const { service, sandbox } = spec;
+  const { service, sandbox, interactive } = spec;
   return {
     Image: spec.image,
     ...(spec.entrypoint === null ? {} : { Entrypoint: spec.entrypoint.length === 0 ? [''] : spec.entrypoint }),
@@ -15,7 +15,8 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
     Env: Object.entries(spec.environment).map(([name, value]) => `${name}=${value}`),
     Labels: spec.labels,
     Healthcheck: { Test: ['NONE'] },
-    Tty: false,
+    Tty: interactive?.hasTty ?? false,
+    ...(interactive && { OpenStdin: true, StdinOnce: true, AttachStdin: true, AttachStdout: true, AttachStderr: true }),
     HostConfig: {
       NetworkMode: networkMode,
       ...mounts,
@@ -23,7 +24,7 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
       // An init process reaps the orphaned children of a script.
       Init: true,
       // Hook signals, and the outcome after a crash, are read from the log, so the service's log driver is not used.
-      LogConfig: { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
+      LogConfig: interactive ? { Type: 'none' } : { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
       Privileged: service.privileged === true,
       ReadonlyRootfs: service.read_only === true,
       CapAdd: service.cap_add ?? null,

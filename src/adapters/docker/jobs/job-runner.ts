@@ -13,6 +13,7 @@ import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels
 import { buildCreateRequest, packJobFiles } from './create-request.ts';
 import { toEngineMounts } from './mounts.ts';
 import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './resources.ts';
+import { connectTerminal, execOnTerminal } from './terminal.ts';
 
 export interface JobRunnerOptions {
   readonly host: EngineHost;
@@ -136,7 +137,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
         body: packJobFiles(spec.files),
         signal,
       });
-    await startContainer(id, signal);
+    if (!input.interactive) await startContainer(id, signal);
   }
 
   async function watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number> {
@@ -158,7 +159,11 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
     } finally {
       body.destroy();
     }
-    // The log stream closes shortly before the engine records the exit code. It also closes when the engine stops.
+    return readExitCode(name, signal);
+  }
+
+  /** The output ends shortly before the engine records the exit code. It also ends when the engine stops. */
+  async function readExitCode(name: string, signal: AbortSignal): Promise<number> {
     let exitCode: number | null = null;
     await waitFor(`job ${name} to exit`, signal, async () => {
       const state = await inspectState(name, signal);
@@ -172,6 +177,18 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
   return {
     start,
     watch,
+    async attach(name, terminal, signal) {
+      const query = { stream: true, stdin: true, stdout: true, stderr: true };
+      const socket = await client.hijack({ method: 'POST', path: path(name, '/attach'), query, signal });
+      try {
+        await startContainer(name, signal);
+        await connectTerminal(client, path(name), socket, terminal, signal);
+      } finally {
+        socket.destroy();
+      }
+      return readExitCode(name, signal);
+    },
+    exec: (container, input, terminal, signal) => execOnTerminal(client, clock, container, input, terminal, signal),
     async find(name, signal): Promise<JobState> {
       const state = await inspectState(name, signal);
       if (state === null) return { kind: 'absent' };

@@ -54,7 +54,8 @@ export const command: Command = {
   },
 };
 
-function formatChanges({ operation, message, changes, hooks = [] }: RunRecord): string {
+function formatChanges({ operation, job, message, changes, hooks = [] }: RunRecord): string {
+  if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
   if (operation === 'rehearsal') return message || 'on a copy of the data';
   return [message || plural(changes.length, 'change'), ...hooks.map(formatHook)].join('; ');
 }

@@ -1,7 +1,7 @@
-// The schema of a hook job, which runs in its own container, in a running service, or as an HTTP request.
+// The schema of a job, which runs in its own container, in a running service, or as an HTTP request.
 import { type Static, Type } from 'typebox';
 import { parseJobMount } from '../../hook/mount.ts';
-import { Duration, documentHeader, Name, oneOf, Service, strict, Timeout, WITHOUT_NUL } from './common.ts';
+import { Duration, documentHeader, Name, oneOf, Service, scheduleOf, strict, Timeout, WITHOUT_NUL } from './common.ts';
 import { Call, Command, checkHookCommand, checkHookUrl, Environment, hasTemplate } from './hooks.ts';
 
 export const CONTEXTS = ['container', 'exec', 'http'] as const;
@@ -41,6 +41,10 @@ export const Job = Type.Object(
       }),
     ),
     http: Type.Optional(Call),
+    schedule: Type.Optional(scheduleOf('run the job')),
+    manual: Type.Optional(
+      Type.Boolean({ description: 'whether the API and the dashboard may start the job', default: false }),
+    ),
     timeout: Type.Optional(Timeout),
     retries: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
     delete_policy: Type.Optional(
@@ -50,9 +54,16 @@ export const Job = Type.Object(
     ),
     ttl: Type.Optional(Duration),
   },
-  { ...strict, title: 'Windlass Job', description: 'A job that a hook runs (NAME.job.yaml).' },
+  {
+    ...strict,
+    title: 'Windlass Job',
+    description: 'A job that runs in a hook, by hand or on a schedule (NAME.job.yaml).',
+  },
 );
 export type Job = Static<typeof Job>;
+
+/** Whether git lets the job start without a hook or a command on the controller's host. */
+export const isStandalone = ({ manual, schedule }: Job): boolean => manual === true || schedule !== undefined;
 
 /** The keys that only apply to `context: container`. */
 const CONTAINER_KEYS = ['image', 'entrypoint', 'working_dir', 'volumes', 'networks', 'delete_policy', 'ttl'] as const;

@@ -1,5 +1,6 @@
 // Validates a stack that is an instance of an app.
 
+import { checkReplayJobs } from '../../hook/replay-jobs.ts';
 import { readAppBackup } from '../../render/app/render-app.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { asFirstReleased } from '../former-apps.ts';
@@ -13,7 +14,7 @@ import { checkHookActions } from '../validate/check-hooks.ts';
 import type { Apps } from './apps.ts';
 import { type Document, getVariables, type LoadContext, type Variables } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
-import { filterWarnings } from './diagnostics.ts';
+import { filterWarnings, wholeFile } from './diagnostics.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
 const reporter =
@@ -126,6 +127,7 @@ export function buildAppStack(
     extensions: {},
     warnings: filterWarnings(diagnostics),
   };
+  diagnostics.push(...checkReplayJobs(stack, (job) => wholeFile(`${app.directory}/${job}.job.yaml`)));
   return { ...declaration, stack, diagnostics };
 }
 

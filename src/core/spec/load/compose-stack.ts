@@ -1,7 +1,9 @@
 // Validates a stack that is a plain Compose project, with or without a Stack document.
 
-import type { Diagnostic } from '../diagnostic.ts';
-import type { Job } from '../kinds/job.ts';
+import { checkReplayJobs } from '../../hook/replay-jobs.ts';
+import { type Diagnostic, hasErrors } from '../diagnostic.ts';
+import { hasDumpJobs } from '../kinds/backup.ts';
+import { isStandalone, type Job } from '../kinds/job.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { basename, dirname, join } from '../repository-path.ts';
@@ -40,13 +42,17 @@ export function buildComposeStack(
   const doc = document?.value;
   const jobs = new Map<string, Job>();
   for (const job of declaration.jobs) {
-    diagnostics.push(...job.diagnostics);
-    if (!job.value) continue;
-    jobs.set(getJobName(job), job.value);
-    diagnostics.push(...checkJobName(getJobName(job), job.value, job));
-    const { service } = job.value;
-    if (service !== undefined && project.services && !project.services.includes(service))
-      diagnostics.push(unknownServiceDiagnostic(service, project.services, job.place(['service']), 'error'));
+    const problems = checkJob(job, project);
+    // A file that nothing uses must not stop its stack.
+    const isUsed =
+      doc?.hooks ||
+      hasDumpJobs(doc?.backup ?? null) ||
+      /^["']?(?:schedule|manual)\b/m.test(job.text ?? '') ||
+      (job.value && isStandalone(job.value));
+    diagnostics.push(
+      ...problems.map((problem): Diagnostic => (isUsed ? problem : { ...problem, severity: 'warning' })),
+    );
+    if (job.value && (isUsed || !hasErrors(problems))) jobs.set(getJobName(job), job.value);
   }
   if (document && doc)
     diagnostics.push(
@@ -85,7 +91,18 @@ export function buildComposeStack(
     ...(project.defaultedSettings ? { defaultedSettings: project.defaultedSettings } : {}),
     warnings: filterWarnings(diagnostics),
   };
+  const findJob = (job: string) => declaration.jobs.findLast((candidate) => getJobName(candidate) === job);
+  diagnostics.push(...checkReplayJobs(stack, (job, key) => findJob(job)?.place([key], 'key') ?? place));
   return { ...declaration, stack, diagnostics };
+}
+
+function checkJob(job: Document<'Job'>, { services }: Project): readonly Diagnostic[] {
+  if (!job.value) return job.diagnostics;
+  const diagnostics = [...job.diagnostics, ...checkJobName(getJobName(job), job.value, job)];
+  const { service } = job.value;
+  if (service !== undefined && services && !services.includes(service))
+    diagnostics.push(unknownServiceDiagnostic(service, services, job.place(['service']), 'error'));
+  return diagnostics;
 }
 
 export const findBackupFile = ({ tree }: LoadContext, { layout }: Project): string | null =>

@@ -82,10 +82,10 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
   const guessedFiles = isInvalid
     ? guessYamlPaths(document?.text ?? '').flatMap((path) => resolvePath(base, path) ?? [])
     : [];
-  const jobFolders =
-    (spec?.hooks || hasDumpJobs(spec?.backup ?? null)) && project
-      ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])]
-      : [];
+  const jobs = yield* readJobs(
+    ctx,
+    project ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])] : [],
+  );
   const projectName = explicitName ?? project?.name ?? defaultName;
   return [
     {
@@ -101,7 +101,7 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
       place: { file: document?.file ?? project?.layout.files[0] ?? join(base, 'compose.yaml'), line: 1, column: 1 },
       project,
       listedFiles: files?.map(({ path }) => path) ?? guessedFiles,
-      jobs: yield* readJobs(ctx, jobFolders),
+      jobs: spec?.hooks || hasDumpJobs(spec?.backup ?? null) ? jobs : jobs.filter(isWindlassDocument),
       diagnostics: [...diagnostics, ...selection.diagnostics],
     },
   ];
@@ -127,6 +127,9 @@ function resolveListedPaths(
     return [];
   });
 }
+
+/** Other tools, such as Kubernetes, name their files in the same way. */
+const isWindlassDocument = ({ text }: Document<'Job'>): boolean => /apiVersion["']?: *["']?windlass\//.test(text ?? '');
 
 function* readJobs(ctx: LoadContext, folders: readonly string[]): Reading<Document<'Job'>[]> {
   const jobs: Document<'Job'>[] = [];

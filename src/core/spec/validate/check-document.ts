@@ -7,6 +7,7 @@ import { API_VERSION, type DocumentByKind, getJsonSchema, KINDS, type Kind } fro
 import { checkLiteralText, checkRuntimeRefPath, parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES } from '../ref.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { type Parsed, type Path, parseDocument } from '../yaml.ts';
+import { checkSchedule } from './check-schedule.ts';
 import { describeValue, formatShortValue } from './format-value.ts';
 import { isKnownValid } from './precompiled.ts';
 import { describeSchemaError, reduceAnyOfErrors } from './schema-errors.ts';
@@ -193,6 +194,8 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
         place:
           key === '' ? parsed.place([]) : index === undefined ? parsed.place([key], 'key') : parsed.place([key, index]),
       });
+  if (problems.length === 0 && kind === 'Job')
+    problems.push(...checkSchedule((parsed.value as DocumentByKind['Job']).schedule, ['schedule'], place));
   const all = sortDiagnostics([...problems, ...checkCommandRefs(kind, parsed)]);
   return {
     value: hasErrors(all) ? null : (parsed.value as DocumentByKind[K]),

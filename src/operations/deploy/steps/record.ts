@@ -9,6 +9,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
+import { describeDeployedJobs } from '../../jobs/deployed-jobs.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { recordSettled } from '../../reconcile/health-record.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
@@ -48,6 +49,7 @@ export function buildAppliedRecord(
     roles,
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
+    ...describeDeployedJobs(evaluated, before, run.deps.clock.nowMs()),
     ...(anonymousVolumes.length > 0 ? { anonymousVolumes } : {}),
     ...toStoredPlacement(evaluated.stack),
   };

@@ -40,7 +40,7 @@ export async function planUpgrade(
   const { deps } = ctx;
   const snapshot = await readCurrentFleet(ctx);
   if (!snapshot || !deps.store.applied(stack)) throw new Fault('NOT_FOUND', `stack ${stack} is not deployed`);
-  assertUnblocked(deps, 'deploy', { stack });
+  assertUnblocked(deps, 'deploy', { stack, ignoresJobs: true });
   const declared = await evaluateForUpgrade(ctx, stack, snapshot.revision.commit);
   const hold = findCurrentHold(deps, declared.stack);
   if (hold) throw new Fault('USAGE', `stack ${stack} is ${hold.kind}, and an upgrade deploys it: resume it first`);

@@ -1,0 +1,86 @@
+// How other work gets its turn among a stack's jobs: it overtakes them, stops them, or waits and goes before the next slot.
+import { isActionFixed } from '../../core/diff/job-fixes.ts';
+import { renderHooks, withJobsAsTest } from '../../core/render/hooks.ts';
+import { toJobId } from '../../state/records/job.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { BLOCKING_STATES, listRunningJobs } from '../guards/blocking-states.ts';
+import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
+import { isFollowed, resumeJob } from './run-job.ts';
+
+const POLL_MS = 1_000;
+/** How long a waiter has to take the stack. Its turn expires, because it may have been killed or withdrawn. */
+const TURN_MS = { command: 10_000, request: 5 * 60_000 } as const;
+
+/** Heals, rollbacks and the deploys of a failing stack do not wait. */
+export const overtakesJobs = ({ store }: Dependencies, evaluated: EvaluatedStack): boolean =>
+  getDeployKind(evaluated) === 'heal' ||
+  evaluated.attempt !== null ||
+  evaluated.rolledBackFrom !== null ||
+  evaluated.health.state === 'failed' ||
+  store.conditions(evaluated.name).some(({ type, status }) => type === 'Healthy' && status === 'False');
+
+/** A job that hangs must not hold up its own fix. */
+export function stopCorrectedJobs(
+  deps: Dependencies,
+  { stack, snapshot, rolledBackFrom, attempt }: EvaluatedStack,
+): void {
+  // A rollback's jobs come from an older commit, and a deploy that keeps failing would stop every run.
+  if (rolledBackFrom || attempt?.revision === snapshot.revision.commit) return;
+  for (const { run, action, scripts } of listRunningJobs(deps, stack.name)) {
+    const kept = Object.keys(stack.jobs).filter((name) => name === action.job.name);
+    const { actions } = renderHooks(withJobsAsTest(stack, kept), snapshot.fleet.stacks, 'test');
+    if (isActionFixed(action, { files: scripts }, { actions, files: stack.files }))
+      deps.state.stack.jobStops.put(toJobId(stack.name, action.job.name), run.id);
+  }
+}
+
+function reserveTurn({ state, clock }: Dependencies, stack: string, waiter: keyof typeof TURN_MS): void {
+  state.stack.jobWaiters.put(`${stack}/${waiter}`, clock.nowMs() + TURN_MS[waiter]);
+}
+
+export const isTurnReserved = ({ state, clock }: Dependencies, stack: string): boolean =>
+  state.stack.jobWaiters.list(`${stack}/`).some((untilMs) => untilMs > clock.nowMs());
+
+/**
+ * Waits until none of the stacks runs a job, and returns a function that lets their slots start again. It follows the jobs
+ * of a process that has exited, because no controller may be running.
+ */
+export async function waitForJobs(
+  ctx: OperationContext,
+  stacks: readonly string[],
+  { signal, note }: { readonly signal: AbortSignal; readonly note?: ((line: string) => void) | undefined },
+): Promise<() => void> {
+  const { deps } = ctx;
+  const scheduled = stacks.filter((stack) => deps.store.applied(stack)?.jobs?.some(({ schedule }) => schedule));
+  const endTurn = (): void => {
+    for (const stack of scheduled) deps.state.stack.jobWaiters.delete(`${stack}/command`);
+  };
+  const announced = new Set<string>();
+  for (;;) {
+    for (const stack of scheduled) reserveTurn(deps, stack, 'command');
+    const running = listRunningJobs(deps).find(({ run }) => stacks.includes(run.stack));
+    if (!running) return endTurn;
+    const { id, stack, job } = running.run;
+    if (!announced.has(id)) note?.(`waiting for job ${job} of ${stack}`);
+    announced.add(id);
+    if (isFollowed(deps, running)) await deps.clock.sleep(POLL_MS, signal);
+    else await resumeJob(ctx, running, { signal: new AbortController().signal, detach: signal });
+  }
+}
+
+/** Returns why a request cannot be claimed yet, or null. Call it under the leases of the stacks. */
+export function findJobBeforeRequest(deps: Dependencies, stacks: readonly string[]): string | null {
+  const [reason = null] = stacks.flatMap((stack) => BLOCKING_STATES.job(deps, { stack })?.reason ?? []);
+  for (const stack of stacks)
+    if (reason === null) deps.state.stack.jobWaiters.delete(`${stack}/request`);
+    else reserveTurn(deps, stack, 'request');
+  return reason;
+}
+
+/** Returns whether a request has waited since `sinceMs`. Its turn is renewed, because only a fetch tries it again. */
+export function renewRequestTurn(deps: Dependencies, stack: string, sinceMs: number): boolean {
+  const hasWaited = (deps.state.stack.jobWaiters.get(`${stack}/request`) ?? 0) - TURN_MS.request >= sinceMs;
+  if (hasWaited) reserveTurn(deps, stack, 'request');
+  return hasWaited;
+}
