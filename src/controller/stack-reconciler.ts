@@ -267,7 +267,8 @@ export class StackReconciler {
     if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait' && run.blockage) return this.#report(run, evaluated, decision.outcome);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
-    const ignoresJobs = overtakesJobs(deps, evaluated);
+    const isBesideJob = decision.kind === 'deploy' && BLOCKING_STATES.job(deps, { stack: name }) !== null;
+    const ignoresJobs = overtakesJobs(deps, evaluated) && !(isBesideJob && (await this.#mayHealFirst(evaluated)));
     const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring, ignoresJobs });
     if (!run.blockage) stopCorrectedJobs(deps, evaluated);
     const job = blocked?.data['job'];
@@ -299,6 +300,13 @@ export class StackReconciler {
     if (hold) return this.#report(run, evaluated, getHoldOutcome(hold));
     const fault = await this.#deploy(run, evaluated, interrupted);
     return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
+  }
+
+  /** A stack that has only lost a container needs no fix, so its deploy overtakes a job only if no heal helps. */
+  async #mayHealFirst({ name, index, attempt, rolledBackFrom }: EvaluatedStack): Promise<boolean> {
+    const { deps, ctx } = this.#scope;
+    const drifted = attempt || rolledBackFrom ? null : await ctx.revisions.evaluateAppliedDrift(name, index);
+    return drifted !== null && decide(collectStackFacts(deps, drifted, null), CONTROLLER_POLICY).kind === 'heal';
   }
 
   /** Returns the deploy's error, or null if it succeeded. */

@@ -138,6 +138,22 @@ describe('a schedule', () => {
     expect(history()[3].startedAtMs).toBeGreaterThanOrEqual(history()[1].endedAtMs);
   });
 
+  it.each([
+    ['heal', 'windlass-test/web:1'],
+    ['warn', 'windlass-test/web:2'],
+  ])('with drift: %s, leaves a stack that lost a container in a downtime at %s', async (drift, image) => {
+    const declared = { work: minutely('sleep 100'), settings: `drift: ${drift}\n` };
+    await fleet.deploy(shop(declared));
+    await untilRunning();
+    await fleet.stop();
+    fleet.sim.source.push(shop({ ...declared, version: 2 }));
+    fleet.sim.world.remove('shop-side-1');
+    await fleet.start();
+    await fleet.pass(25_000);
+    expect(fleet.container('side').state).toBe('running');
+    expect(fleet.container('web').spec.image).toBe(image);
+  });
+
   it('lets the fix for a failing stack pass, and stops a job that a commit corrects', async () => {
     const [work, web] = [minutely('sleep 280'), 'restart: always'];
     await fleet.deploy(shop({ work, web }));

@@ -40,6 +40,7 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^host file changed$/, 'after a host file changed'],
   [/^provider (.+) is ready$/, 'once $1 was ready'],
   [/^(?:hook|deploy)$/, 'as part of a deploy'],
+  [/^job ended$/, 'once a job had ended'],
   [/^retry$/, 'retried automatically'],
   [/^schedule$/, 'on schedule'],
   [/^start$/, 'when the controller started'],

@@ -18,7 +18,9 @@ export const overtakesJobs = ({ store }: Dependencies, evaluated: EvaluatedStack
   evaluated.attempt !== null ||
   evaluated.rolledBackFrom !== null ||
   evaluated.health.state === 'failed' ||
-  store.conditions(evaluated.name).some(({ type, status }) => type === 'Healthy' && status === 'False');
+  store
+    .conditions(evaluated.name)
+    .some(({ type, status, reason }) => type === 'Healthy' && status === 'False' && reason !== 'Stopped');
 
 /** A job that hangs must not hold up its own fix. */
 export function stopCorrectedJobs(

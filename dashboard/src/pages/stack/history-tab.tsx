@@ -90,7 +90,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
       </span>
       <div className="history-run">
         <div className="history-title">
-          <b>{operation}</b>
+          <b>{run.job === undefined ? operation : `job ${run.job}`}</b>
           {revision && revision !== run.commit?.id && <CommitId id={revision} />}
           <span className="dimmed grow" title={trigger}>
             {runsHooksOnCopy(run) && 'on a copy, '}

@@ -13,6 +13,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, ErrorState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
+import { formatTrigger } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import { Dialog } from './dialog.tsx';
 import { LogView } from './log-view.tsx';
@@ -101,7 +102,7 @@ function JobCard({ stack, job }: { readonly stack: string; readonly job: JobStat
             ['Was due', overdueSinceMs && <RelativeTime key="due" ms={overdueSinceMs} />],
             ['Next run', nextMs && <RelativeTime key="next" ms={nextMs} />],
             ['Last run', last && <RelativeTime key="last" ms={last.startedAtMs} />],
-            ['Started by', last?.trigger],
+            ['Trigger', last && formatTrigger(last.trigger)],
             [
               'Result',
               last &&
