@@ -172,7 +172,9 @@ export class SftpConnection {
     const client = new ssh2.Client();
     const address = `${host}:${port}`;
     let unknownFingerprint: string | null = null;
-    const types = keys.types ?? HOST_KEY_ALGORITHMS;
+    // A newer OpenSSH also records kinds of keys for which the library would refuse to connect at all.
+    const usable = (keys.types ?? []).filter((type) => [...HOST_KEY_ALGORITHMS, 'ssh-dss'].includes(type));
+    const types = usable.length > 0 ? usable : HOST_KEY_ALGORITHMS;
     const seconds = (2 * this.#deadlineMs) / 1000;
     return await new Promise<Session>((resolve, reject) => {
       let session: Session | null = null;

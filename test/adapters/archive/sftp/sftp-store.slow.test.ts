@@ -94,6 +94,8 @@ describe('the sftp store', () => {
       return keys;
     };
     expect(await open({ hostKeys: trustKnownHosts(`# mine\n${line}\n`) }).list()).toEqual([]);
+    const unsupported = `[127.0.0.1]:${double.port} ssh-mldsa44-ed25519 AAAA`;
+    expect(await open({ hostKeys: trustKnownHosts(`${unsupported}\n${line}`) }).list()).toEqual([]);
     const other = line.replace(/AAAA[^ ]{20}/, (key) => `${key.slice(0, -1)}${key.endsWith('A') ? 'B' : 'A'}`);
     for (const text of [other, `@revoked ${line}\n${line}`, line.replace('127.0.0.1', '127.0.0.2')])
       expect((await catchFault(open({ hostKeys: trustKnownHosts(text) }).list())).code, text).toBe('ARCHIVE_DENIED');
