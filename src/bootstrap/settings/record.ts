@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { getErrorMessage } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { asMap, parseJson } from '../../core/json.ts';
 import { ENVIRONMENT_FILE } from '../../core/self-backup/variables.ts';
 import { UsageError } from '../../core/usage-error.ts';
@@ -39,19 +39,19 @@ export const createRecord = (
 /** Returns null for a copy of a state directory, which must not get the stores and receivers of the original. */
 export function readRecord(stateDir: string): SettingsRecord | null {
   const path = getRecordPath(stateDir);
-  const refuse = (problem: string, help: string): UsageError =>
-    new UsageError(`cannot find the controller's settings: ${problem}\n  help     ${help}`);
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return null;
-    throw refuse(getErrorMessage(error), "run this as the controller's user, or name windlass.yaml with --config");
+    throw new Fault('FILES_FAILED', `cannot read the state directory: ${getErrorMessage(error)}`, { cause: error });
   }
   const record = asMap(parseJson(text));
   const texts = [record['stateDir'], record['workDir'], record['settingsPath'] === null ? '' : record['settingsPath']];
   if (texts.some((value) => typeof value !== 'string') || !record['digests'])
-    throw refuse(`${path} is damaged`, 'delete it and restart the controller, or name windlass.yaml with --config');
+    throw new UsageError(
+      `${path} is damaged\n  help     delete it and restart the controller, or name windlass.yaml with --config`,
+    );
   return record['stateDir'] === realpathSync(stateDir) ? (record as unknown as SettingsRecord) : null;
 }
 
