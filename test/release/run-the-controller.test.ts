@@ -68,6 +68,7 @@ beforeAll(async () => {
   });
   await host.loadImages(['windlass-test/busybox:1']);
   await host.run(`docker tag windlass-test/busybox:1 ${IMAGE}
+    ln -s /usr/local/bin/windlass /usr/bin
     systemctl enable --now receiver
     useradd -m -G docker anna
     install -d -o anna -g anna /srv/fleet /srv/uploads
@@ -161,7 +162,7 @@ it('restores on a request from a laptop, and tells the receiver', async () => {
 });
 
 it.each([
-  ['a store', '{ directory: /run/lost }', 'backup blog'],
+  ['a store', '{ directory: /run/lost }', 'backup blog --source /home/git/fleet.git'],
   ['a replica', '{ replicas: [{ name: lost, directory: /run/lost }] }', 'backups replicate'],
   ['a kit', '{}', 'recovery-kit /run/lost'],
   ['a restic folder', '{ restic: { repository: /run/lost, passwordFile: /dev/null } }', 'doctor'],

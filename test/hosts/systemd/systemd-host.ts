@@ -9,6 +9,7 @@ import { findRootFileSystem } from './root-file-system.ts';
 
 const PROJECT = resolve(import.meta.dirname, '../../..');
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/usr/share/docker.io/contrib';
+const FOLDER_PREFIX = '/var/tmp/wlt-systemd-';
 const COMMAND_MS = 600_000;
 const IN_CGROUP = ['sh', '-c', 'mkdir -p "$0" && echo $$ >"$0/cgroup.procs" && exec "$@"'];
 
@@ -29,6 +30,9 @@ export interface ShellOptions {
 }
 
 export async function startSystemdHost(options: SystemdHostOptions = {}): Promise<SystemdHost> {
+  // The host of a killed test has ended with it, but left its files. Another test may be removing them too.
+  for (const owner of fs.globSync(`${FOLDER_PREFIX}*/owner.pid`))
+    if (readIfExists(owner) !== '' && readPidFile(owner) === null) await removeHost(dirname(owner)).catch(() => {});
   const host = new SystemdHost(options);
   await host.boot().catch(async (error: unknown) => {
     await host.remove();
@@ -39,11 +43,12 @@ export async function startSystemdHost(options: SystemdHostOptions = {}): Promis
 
 export class SystemdHost {
   readonly #base = findRootFileSystem();
-  readonly #folder = fs.mkdtempSync('/var/tmp/wlt-systemd-');
-  readonly #cgroup = join(findUnifiedHierarchy(), basename(this.#folder));
+  readonly #folder = fs.mkdtempSync(FOLDER_PREFIX);
+  readonly #cgroup = getCgroup(this.#folder);
   readonly #mounts: readonly string[];
 
   constructor({ files, packageDirectory }: SystemdHostOptions) {
+    writePidFile(join(this.#folder, 'owner.pid'), process.pid);
     const upper = join(this.#folder, 'upper');
     const defaults = {
       '/etc/machine-id': '',
@@ -115,7 +120,7 @@ export class SystemdHost {
   }
 
   async boot(): Promise<void> {
-    await this.#kill();
+    await killHost(this.#folder);
     const namespaces = 'unshare --net --uts --ipc --pid --mount --cgroup --propagation private --kill-child'.split(' ');
     const script = ['bash', join(import.meta.dirname, 'boot.sh'), this.#base, this.#folder, ...this.#mounts];
     const child = startProcess(join(this.#folder, 'host'), [...IN_CGROUP, this.#cgroup, ...namespaces, ...script], {
@@ -138,17 +143,8 @@ export class SystemdHost {
     await this.boot();
   }
 
-  async remove(): Promise<void> {
-    await this.#kill();
-    fs.rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
-  }
-
-  async #kill(): Promise<void> {
-    await killHostProcesses(this.#folder);
-    if (!fs.existsSync(this.#cgroup)) return;
-    const isEmpty = (): boolean => readIfExists(join(this.#cgroup, 'cgroup.events')).includes('populated 0');
-    await waitUntil("the host's processes to end", isEmpty);
-    await run('find', this.#cgroup, '-depth', '-type', 'd', '-delete');
+  remove(): Promise<void> {
+    return removeHost(this.#folder);
   }
 
   get #initPid(): number {
@@ -168,10 +164,26 @@ function typeReplies({ stdin, stdout }: ChildProcess, replies: (readonly [string
   });
 }
 
-function findUnifiedHierarchy(): string {
+async function killHost(folder: string): Promise<void> {
+  await killHostProcesses(folder);
+  const cgroup = getCgroup(folder);
+  if (!fs.existsSync(cgroup)) return;
+  await waitUntil(
+    "the host's processes to end",
+    () => !readIfExists(join(cgroup, 'cgroup.events')).includes('populated 1'),
+  );
+  await run('find', cgroup, '-depth', '-type', 'd', '-delete');
+}
+
+async function removeHost(folder: string): Promise<void> {
+  await killHost(folder);
+  fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+}
+
+function getCgroup(folder: string): string {
   const path = /^\S+ (\S+) cgroup2 /m.exec(readIfExists('/proc/self/mounts'))?.[1];
   if (path === undefined) throw new Error('systemd needs cgroup2, which this machine has not mounted');
-  return path;
+  return join(path, basename(folder));
 }
 
 function saveFile(path: string, text: string, mode = 0o644): void {
