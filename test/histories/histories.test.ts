@@ -8,7 +8,7 @@ import { SHOP_VARIANT } from './shop/variant.ts';
 /** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, a restore and a rollback. */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
-  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '39' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '556' },
   { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
 ] as const;
 
@@ -34,7 +34,7 @@ for (const { subject, variant, variable, byDefault } of VARIANTS) {
         console.log([title, formatSteps(outcome), ...details].join('\n'));
         if (failure) throw new Error(`${failure.message}\n${replay}`);
       },
-      shrinks ? 0 : 900_000,
+      shrinks ? 0 : 1_800_000,
     );
 }
 

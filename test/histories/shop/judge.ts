@@ -7,6 +7,8 @@ import type { ShopWorld, Version } from './world.ts';
 
 /** A step may build, migrate and start five services twice. This is still far below the deploy's ten minutes. */
 const BOUND_MS = 240_000;
+/** A rehearsal does the same on a copy first. */
+const GATED_BOUND_MS = 480_000;
 /** nginx needs a second to find a new container, and the worker two to reconnect. */
 const ANSWER_MS = 30_000;
 const POLL_MS = 500;
@@ -39,7 +41,13 @@ export class ShopJudge {
       const status = await this.#world.readStatus();
       return status && (await test(status)) && status;
     };
-    return waitFor(guarantee, expectation, probe, BOUND_MS, POLL_MS);
+    return waitFor(
+      guarantee,
+      expectation,
+      probe,
+      this.#world.head.release.safeUpdates ? GATED_BOUND_MS : BOUND_MS,
+      POLL_MS,
+    );
   }
 
   /** Requires that the newest commit becomes Ready, and that the shop then works. */
@@ -51,6 +59,12 @@ export class ShopJudge {
       if (ready?.revision !== commit || !isIdle(status)) return false;
       if (isTrue(status, 'Stalled') && commit !== this.#last?.version.commit)
         throw new Violation('G5', `a good commit has stalled: ${ready.message}`);
+      if (
+        status.lastRehearsal?.revision === commit &&
+        status.lastRehearsal.outcome === 'inconclusive' &&
+        ready.status === 'True'
+      )
+        throw new Violation('G5', `a good commit could not be rehearsed: ${status.lastRehearsal.message}`);
       return ready.status === 'True';
     });
     await this.expectService(release);
@@ -84,6 +98,10 @@ export class ShopJudge {
       const ready = findCondition(status, 'Ready');
       return ready?.revision === commit && ready.status === 'False';
     });
+    if (release.safeUpdates && defect !== 'invalid file') {
+      await this.#expectHeld(oldApp);
+      return true;
+    }
     if (defect !== 'invalid file' && defect !== 'failing build') {
       if (release.rollsBack) await this.expectRollback();
       else if (keepsOldApp(release)) await this.#expectStall(release);
@@ -116,6 +134,16 @@ export class ShopJudge {
     const log = database ? await this.#world.engine.readLog(database) : '';
     const { size } = new Set(log.match(new RegExp(`${getAttemptMark(release)}\\w+`, 'g')));
     if (size > ATTEMPTS) throw new Violation('G5', `the ${release.defect} got ${size} attempts, not ${ATTEMPTS}`);
+  }
+
+  /** The gate's backup may restart the old app, but nothing may replace it. */
+  async #expectHeld(oldApp: string): Promise<void> {
+    const status = await this.waitForStatus('G5', 'the gate decides', (now) => isTrue(now, 'Stalled') && isIdle(now));
+    const { reason, message } = findCondition(status, 'Stalled')!;
+    if (reason !== 'RehearsalFailed') throw new Violation('G6', `the rehearsal did not find the defect: ${message}`);
+    await this.expectService(this.lastGood.release);
+    if ((await this.identifyApp()).split(' ')[0] !== oldApp.split(' ')[0])
+      throw new Violation('G5', 'the old app was replaced, although its update failed the rehearsal');
   }
 
   async #expectStall({ defect }: Release): Promise<void> {

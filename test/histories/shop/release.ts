@@ -19,6 +19,9 @@ export interface Release {
   readonly rollsBack: boolean;
   /** Whether a backup turns the app's maintenance mode on and off. */
   readonly hasBackupHooks: boolean;
+  /** Whether `databases` names the server, so that backups dump it. */
+  readonly declaresDatabase: boolean;
+  readonly safeUpdates: boolean | 'when-possible';
   /** The name of the database's service. */
   readonly database: 'db' | 'postgres';
   /** The database's `max_connections`. */
@@ -51,6 +54,8 @@ export function renderRelease(name: string, release: Release): Record<string, st
   const settings = {
     adopt: true,
     oneShotAttempts: ATTEMPTS,
+    safeUpdates: release.safeUpdates,
+    ...(release.declaresDatabase && { databases: { [release.database]: 'postgres' } }),
     ...(release.rollsBack && { onFailure: 'rollback' }),
     ...(release.hasBackupHooks && { hooks: BACKUP_HOOKS }),
   };

@@ -4,6 +4,7 @@ import type { Variant } from '../history.ts';
 import type { Choices } from '../model/choices.ts';
 import { run } from '../system/run.ts';
 import { COMMIT_STEPS } from './commits.ts';
+import { DATA_STEPS } from './data.ts';
 import { INCIDENT_STEPS } from './incidents.ts';
 import { ShopJudge } from './judge.ts';
 import type { Release } from './release.ts';
@@ -21,6 +22,8 @@ const drawRelease = (choices: Choices): Release => ({
   isStartFirst: choices.chance(0.5),
   rollsBack: choices.chance(0.35),
   hasBackupHooks: false,
+  declaresDatabase: choices.chance(0.5),
+  safeUpdates: choices.pick([false, false, true, 'when-possible']),
   database: 'db',
   connections: 20,
   format: 1,
@@ -39,7 +42,7 @@ async function startWithCompose({ world, judge }: Scene): Promise<void> {
 export const SHOP_VARIANT: Variant<Step> = {
   salt: 'shop',
   minLength: LENGTH,
-  steps: [...COMMIT_STEPS, ...INCIDENT_STEPS],
+  steps: [...COMMIT_STEPS, ...INCIDENT_STEPS, ...DATA_STEPS],
   createRun(seed, note) {
     const world = new ShopWorld();
     const scene: Scene = { model: { phase: 'ready', incidents: 0 }, world, judge: new ShopJudge(world), note };
@@ -56,6 +59,8 @@ export const SHOP_VARIANT: Variant<Step> = {
         note(`migrations in a ${release.migration}`);
         if (release.isStartFirst) note('start-first');
         if (release.rollsBack) note('onFailure: rollback');
+        if (release.declaresDatabase) note('databases');
+        if (release.safeUpdates) note(`safeUpdates: ${release.safeUpdates}`);
         await world.create(release);
         if (isTakeover) await startWithCompose(scene);
         world.windlass.start();

@@ -37,11 +37,19 @@ export class ShopWorld {
   async create(release: Release): Promise<void> {
     const { repository, folder, overlay } = this;
     await repository.create(join(folder, 'anna'));
+    await repository.git('commit', '-q', '--allow-empty', '-m', 'Start');
+    const anchor = await this.windlass.runIn(
+      repository.path,
+      'trust',
+      'init',
+      '--admin',
+      `anna=${join(folder, 'anna.pub')}`,
+    );
     await this.commit(release, 'Add the shop');
     await repository.cloneTo(overlay, this.head.commit);
     this.#shop = await Shop.create(overlay, this.stack);
     const sources = [{ url: repository.path, ref: 'main' }];
-    this.windlass.configure({ sources, overlay, archives: { directory: join(folder, 'archives') } }, '');
+    this.windlass.configure({ sources, overlay, archives: { directory: join(folder, 'archives') } }, anchor);
   }
 
   async commit(release: Release, message: string): Promise<void> {

@@ -22,6 +22,7 @@ export interface StackStatus {
   readonly conditions: readonly Condition[];
   readonly applied: { readonly revision: string } | null;
   readonly attempt: object | null;
+  readonly lastRehearsal?: { readonly revision: string; readonly outcome: string; readonly message: string };
   readonly lastRun: { readonly outcome: string } | null;
 }
 
