@@ -9,8 +9,10 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
+import { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findStackSafeguards, hasBackups } from '../hooks/stack-safeguards.ts';
+import { digestInputs } from '../reconcile/stack-versions.ts';
 import { createSubject, type RehearsalSubject } from '../rehearse/plan-update.ts';
 import { listRehearsals } from '../rehearse/stored-results.ts';
 import { type Bump, readBump } from './bump-source.ts';
@@ -38,6 +40,14 @@ interface Analysis {
   readonly bump: Bump | null;
   /** The state keeps fewer results than there can be pull requests, and a lost one must not be rehearsed again. */
   readonly seen: Map<string, StoredRehearsal>;
+  readonly versions: Map<string, BumpedVersion>;
+}
+
+interface BumpedVersion {
+  /** Identifies the declarations that were compared, so that a commit to another stack costs no call of Compose. */
+  readonly inputs: string;
+  readonly digest: string;
+  readonly isChanged: boolean;
 }
 
 interface Row {
@@ -73,11 +83,18 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
       analysis = remember(
         analyses,
         head,
-        { tip, bump: await readBump(input), seen: analysis?.seen ?? new Map() },
+        {
+          tip,
+          bump: await readBump(input),
+          seen: analysis?.seen ?? new Map(),
+          versions: analysis?.versions ?? new Map(),
+        },
         MAX_CACHED,
       );
-    const { bump, seen } = analysis;
-    const stacks = await listTouchedStacks(input, bump?.paths ?? changedPaths);
+    const { bump, seen, versions } = analysis;
+    const touched = await listTouchedStacks(input, bump?.paths ?? changedPaths);
+    for (const { name } of touched) if (bump) await compareVersions(input, bump, name, versions);
+    const stacks = touched.filter(({ name }) => !bump || versions.get(name)?.isChanged !== false);
     // Nothing is awaited between reading a result and asking for one, or a rehearsal that ends then would run twice.
     const jobs: RehearsalJob[] = [];
     const results = stacks.map((stack) => {
@@ -87,7 +104,7 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
       if (isClosed) return stored?.result ?? null;
       // A result with a basis is that of an earlier merge, and not an operator's.
       if (!bump) return stored && stored.basis === undefined ? stored.result : null;
-      const { version, basis } = describeBasis(deps, stack, snapshot.fleet.stacks);
+      const { version, basis } = describeBasis(deps, stack, snapshot.fleet.stacks, versions.get(name)?.digest);
       const isCurrent =
         stored?.result.outcome === 'inconclusive' ? stored.basis === basis : stored?.basis?.startsWith(version);
       if (stored && isCurrent) return stored.result;
@@ -132,14 +149,30 @@ async function listTouchedStacks(
   );
 }
 
+/** Stacks that share a folder have each other's files, so only their resolved versions show which one a bump changes. */
+async function compareVersions(
+  { ctx, snapshot }: SectionInput,
+  { commit, source }: Bump,
+  stack: string,
+  known: Map<string, BumpedVersion>,
+): Promise<void> {
+  const inputs = digestInputs(snapshot, stack);
+  if (known.get(stack)?.inputs === inputs) return;
+  const { versions } = new OperationContext({ ...ctx.deps, source });
+  const [before, after] = [await versions.read(stack, snapshot.revision.commit), await versions.read(stack, commit)];
+  // The rehearsal reports why a version cannot be resolved.
+  known.set(stack, { inputs, digest: after?.digest ?? inputs, isChanged: !after || before?.digest !== after.digest });
+}
+
 /** Only an inconclusive result depends on the archives, or each backup would repeat every rehearsal. */
 function describeBasis(
   { store, state }: Dependencies,
   { name, sourceDigest, hooks, jobs }: LoadedStack,
   stacks: ReadonlyMap<string, LoadedStack>,
+  digest = sourceDigest,
 ): { readonly version: string; readonly basis: string } {
   const applied = store.applied(name);
-  const version = digestParts(sourceDigest, JSON.stringify([hooks, jobs, applied?.desired.digest, applied?.imageIds]));
+  const version = digestParts(digest, JSON.stringify([hooks, jobs, applied?.desired.digest, applied?.imageIds]));
   const members = new Set([name, ...(stacks.get(name)?.dependsOn ?? [])]);
   for (const member of members)
     for (const provider of Object.values(stacks.get(member)?.integrate ?? {})) members.add(provider);

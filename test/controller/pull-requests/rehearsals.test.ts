@@ -251,6 +251,16 @@ it.each([
   expect(t.listRuns()).toHaveLength(outcome === 'passed' ? 1 : 0);
 });
 
+it('rehearses only the stack that a bump changes, and not again for a commit that changes none', async () => {
+  const t = await setUp({ stacks: ['shop', 'blog'], files: { 'blog/unused.yaml': 'image: app:1\n' } });
+  const head = t.open({ ...compose('shop', 2), 'blog/unused.yaml': 'image: app:2\n' });
+  await t.start();
+  await t.untilStatus(head, /Rehearsal: 1 stack passed$/);
+  t.push({ 'shop/staging.env': 'TAG=3\n' });
+  await t.wait();
+  expect(t.listRuns()).toHaveLength(1);
+});
+
 it('refuses the setting without a forge', () => {
   const config = { rehearsals: { pullRequests: true }, sources: [{ url: '/fleet' }] };
   expect(() => parseRehearsals(config)).toThrow(/needs a forge/);
