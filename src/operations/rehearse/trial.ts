@@ -15,6 +15,7 @@ import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
 import { ArchiveSource } from '../archive/archive-source.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
+import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -168,10 +169,16 @@ export class Trial {
     this.#update = await updateCopy(isolated, evaluated, id, this.#options);
     for (const hook of this.#update.hooks) this.#run.addHook(hook);
     this.#step = this.#update.failure?.step ?? 'tables';
-    if (this.#update.failure) throw this.#update.failure.fault;
+    // The result has a failed hook's own output, but the reason may be in the log of the service that it called.
+    const fail = async (error: unknown): Promise<never> => {
+      const log = error instanceof Fault && error.code === 'HOOK_FAILED' && (await readFailureLog(isolated, evaluated));
+      if (log) this.#run.keepLog(log);
+      throw error;
+    };
+    if (this.#update.failure) await fail(this.#update.failure.fault);
     await this.#tables.compare(isolated, desired, this.#update.downtimeMs !== undefined, signal);
     this.#step = 'test';
-    await testCopy(isolated, this.#copy, this.#options, this.#run.addHook);
+    await testCopy(isolated, this.#copy, this.#options, this.#run.addHook).catch(fail);
   }
 
   async #checkData(planned: EvaluatedStack, neighbours: readonly Neighbour[], copies: Copies): Promise<void> {

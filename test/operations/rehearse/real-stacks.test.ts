@@ -98,6 +98,16 @@ describe('the copy', () => {
     ]);
   });
 
+  it('leaves the log of the updated service behind if a test fails', async () => {
+    const t = await deployShop({
+      settings: { hooks: { test: [{ job: 'look' }] } },
+      files: { 'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: app\nscript: exit 1\n' },
+    });
+    await t.backUp();
+    expect(await t.rehearse({ app: { command: 'sh -c "echo no table; sleep 9999"' } })).toMatchObject({ step: 'test' });
+    expect(t.listRuns('rehearsal')).toMatchObject([{ log: { service: 'app', lines: ['no table'] } }]);
+  });
+
   const VPN = { image, cap_add: ['NET_ADMIN'] };
   it.each([
     ['the socket', { image, volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, {}],
