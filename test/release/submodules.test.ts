@@ -116,7 +116,7 @@ it('previews, builds, heals, rolls back and restores a pinned app', async () => 
     ({ length }) => length > 0,
     WAIT_MS,
   );
-  for (const change of ['theme-two', `${PATH}/version`, second.slice(0, 12)]) expect(body).toContain(change);
+  for (const change of ['environment.THEME: changed', 'an input of its build changed', second.slice(0, 12)]) expect(body).toContain(change);
   await repository.merge(number, 'fast-forward-only');
   const isDeployed = ([status]) => /^success: Deploy/.test(`${status?.state}: ${status?.description}`);
   await until(() => repository.listStatuses(head), isDeployed, WAIT_MS);
