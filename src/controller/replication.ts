@@ -42,7 +42,7 @@ export class Replication {
         const replica = replicas.find((candidate) => candidate.name === status.name);
         const isDue =
           status.failing === null
-            ? isReplicaBehind(status, listed) ||
+            ? isReplicaBehind(deps.state, status, listed) ||
               canRepairMainStore(deps.state, status, listed) ||
               nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
             : status.failing.nextMs <= nowMs;

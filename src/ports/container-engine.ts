@@ -5,6 +5,7 @@ import type { FileDigest, FileDigests } from '../core/images/hidden-files.ts';
 import type { Endpoint } from '../core/render/endpoint.ts';
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
+import type { NamedSpec } from '../core/swarm/objects.ts';
 import type { RunningSettings } from '../core/takeover/settings.ts';
 
 export interface EngineInfo {
@@ -197,6 +198,7 @@ export interface ContainerEngine {
   setRestartPolicy(id: string, policy: string, signal: AbortSignal): Promise<void>;
   connect(id: string, network: string, endpoint: Endpoint, signal: AbortSignal): Promise<void>;
   disconnect(id: string, network: string, signal: AbortSignal): Promise<void>;
+  createNetwork(spec: NamedSpec, signal: AbortSignal): Promise<void>;
   removeNetwork(id: string, signal: AbortSignal): Promise<void>;
   removeVolume(name: string, signal: AbortSignal): Promise<void>;
   /** Whether something below a named volume's root belongs to the user. It looks at the first 256 MiB. */

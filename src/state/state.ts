@@ -64,11 +64,21 @@ export class State {
 
   /**
    * Deletes what describes a deployment that was lost with its host. The holds stay, as do the stack's backups, its
-   * rollbacks and its overlay pins. The deployment's own record goes last, so that a crash does not hide the rest.
+   * rollbacks, its external networks and its overlay pins. The deployment's own record goes last, so that a crash does
+   * not hide the rest.
    */
   forgetDeployment(name: string): void {
-    const { installing, overlayPins, rollbacks, rejectedImages, lastBackups, lastDrills, lastPassedDrills, ...lost } =
-      this.stack;
+    const {
+      installing,
+      overlayPins,
+      externalNetworks,
+      rollbacks,
+      rejectedImages,
+      lastBackups,
+      lastDrills,
+      lastPassedDrills,
+      ...lost
+    } = this.stack;
     for (const repository of Object.values(lost)) repository.deleteAllOf(name);
     this.#store.deleteAttempt(name);
     this.#store.putWritten(name, {});

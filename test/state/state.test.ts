@@ -18,6 +18,7 @@ const KEYS = {
     rejectedImages: 'rejected-images/',
     leftData: 'left-data/',
     storage: 'storage/',
+    externalNetworks: 'external-networks/',
     retiredMarks: 'retired-mark/',
     pulledImages: 'pulled-images/',
     storeReads: 'store-reads/',

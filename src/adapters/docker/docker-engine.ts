@@ -378,6 +378,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         signal,
       });
     },
+    async createNetwork(spec, signal) {
+      await client.send({ method: 'POST', path: '/networks/create', body: { ...spec, CheckDuplicate: true }, signal });
+    },
     removeNetwork,
     async removeVolume(name, signal) {
       await client.send({ method: 'DELETE', path: `/volumes/${encodeURIComponent(name)}`, accept: [404], signal });

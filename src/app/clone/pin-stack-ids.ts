@@ -12,7 +12,7 @@ const normalize = (stack: string): string => formatStackId(getProjectName(stack)
  * several nodes. A name that no list has stays as it is.
  */
 export function pinStackIds(document: Document, lists: readonly (readonly string[])[]): Document {
-  const { kind, stack, stacks, target, node, rename, ports } = document;
+  const { kind, stack, stacks, target, node, rename, ports, from, hold, archivedSecrets } = document;
   // Git may already declare the stack on its new node, which cannot be where it comes from.
   const keepsName = kind !== 'Restore' && rename === undefined && (target === undefined || target === stack);
   const isSource = (id: string): boolean => !keepsName || getNodeName(id) !== node;
@@ -33,10 +33,11 @@ export function pinStackIds(document: Document, lists: readonly (readonly string
   const sources = (stacks as readonly string[]).flatMap((name) =>
     name.startsWith('*@') ? listNodeStacks(getNodeName(name), lists) : resolveName(name),
   );
+  const pinSource = (name: string): string => chooseMatch(name, sources) ?? normalize(name);
   const pinKeys = <T>(map: unknown, pinValue: (value: T, source: string) => T): Record<string, T> =>
     Object.fromEntries(
       Object.entries(map as Record<string, T>).map(([name, value]) => {
-        const source = chooseMatch(name, sources) ?? normalize(name);
+        const source = pinSource(name);
         return [source, pinValue(value, source)];
       }),
     );
@@ -44,7 +45,12 @@ export function pinStackIds(document: Document, lists: readonly (readonly string
     ...document,
     stacks: sources,
     ...(rename === undefined ? {} : { rename: pinKeys<string>(rename, placeTarget) }),
-    ...(ports === undefined ? {} : { ports: pinKeys<unknown>(ports, (value) => value) }),
+    ...(Array.isArray(hold) && { hold: hold.map(pinSource) }),
+    ...Object.fromEntries(
+      Object.entries({ ports, from, archivedSecrets }).flatMap(([field, map]) =>
+        map === undefined ? [] : [[field, pinKeys<unknown>(map, (value) => value)]],
+      ),
+    ),
   };
 }
 

@@ -1,9 +1,6 @@
-// Describes what a bootstrap found, from the stored holds and records, so that running it again reports the same.
-import { ignoreFault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
-import { formatStackAddress } from '../../core/state/stack-address.ts';
-import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { readPins } from '../../operations/overlay/pins.ts';
 import { isMovedHold, isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
@@ -23,7 +20,15 @@ export interface StackReport {
    * - `unchecked`: its node could not be checked.
    */
   readonly state: 'kept' | 'waits' | 'no-archive' | 'new' | 'retired' | 'unchecked';
-  readonly archive: { readonly id: string; readonly madeAtMs: number; readonly isPartial: boolean } | null;
+  readonly archive: {
+    readonly id: string;
+    readonly madeAtMs: number;
+    readonly isPartial: boolean;
+    /** The archived stack, which is another one after a move or clone. */
+    readonly stack: string;
+    /** Set if the stack was restored from it, and not backed up since. */
+    readonly restoredAtMs?: number;
+  } | null;
   /** For a `new` stack, the paths that it mounts from the overlay and that are not back yet. */
   readonly missingPaths: readonly string[];
   /** The stack's other holds, which stay in effect. */
@@ -94,43 +99,19 @@ export async function reportStacks(
       stack,
       state: classify(stack),
       missingPaths,
-      archive: latest ? { id: latest.id, madeAtMs: latest.manifest.madeAtMs, isPartial: latest.isPartial } : null,
+      archive: latest
+        ? {
+            id: latest.id,
+            madeAtMs: latest.manifest.madeAtMs,
+            isPartial: latest.isPartial,
+            stack: latest.manifest.stack,
+            ...(latest.origin?.id === latest.id && { restoredAtMs: latest.origin.restoredAtMs }),
+          }
+        : null,
       holds: store
         .holds(stack)
         .flatMap((hold) => (isUnrestoredHold(hold) ? [] : { kind: hold.kind, reason: hold.reason })),
     };
   };
   return Promise.all([...names].sort().map(report));
-}
-
-export async function buildRecoverRequest(
-  deps: Dependencies,
-  stacks: readonly StackReport[],
-  archives: ReadonlyMap<string, LatestArchive>,
-  warn: (line: string) => void,
-): Promise<FleetReport['request']> {
-  const waiting = stacks.flatMap(({ stack, state }) => (state === 'waits' ? stack : []));
-  if (waiting.length === 0) return null;
-  const unpullable = waiting.filter((stack) => archives.get(stack)?.manifest.images.some(({ digest }) => !digest));
-  if (unpullable.length > 0)
-    warn(`an image of ${unpullable.join(', ')} came from no registry, so the request has --images current`);
-  const present: string[] = [];
-  for (const [node, onNode] of Map.groupBy(waiting, getNodeName)) {
-    const projects = await deps.nodeConnections?.get(node)?.listProjects().catch(ignoreFault);
-    present.push(...onNode.filter((stack) => projects?.has(getProjectName(stack))));
-  }
-  for (const stack of present)
-    warn(
-      `the node of ${stack} has parts of it, which the recovery replaces; if its data is complete, leave it out of the request and run \`windlass resume ${stack}\``,
-    );
-  // In a request, a bare name may not match several stacks.
-  const isAmbiguous = (id: string): boolean => stacks.some(({ stack }) => stack !== id && getProjectName(stack) === id);
-  return [
-    ...['windlass', 'request', 'recover'],
-    ...['--stacks', waiting.map((stack) => (isAmbiguous(stack) ? formatStackAddress(stack) : stack)).join()],
-    ...['--archive', waiting.map((stack) => archives.get(stack)?.id).join()],
-    ...(unpullable.length > 0 ? ['--images', 'current'] : []),
-    ...(present.length > 0 ? ['--safety', 'none'] : []),
-    ...['--then', 'follow-git', '--reason', 'the host was lost', '--push'],
-  ];
 }

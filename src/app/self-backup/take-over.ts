@@ -3,11 +3,13 @@ import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { skipMissedSlots } from '../../operations/jobs/job-schedule.ts';
+import { recreateNetworks } from '../../operations/runtime/external-networks.ts';
 import {
   abandonRequests,
   checkNode,
   groupByNode,
   guardUncheckedNode,
+  listHeldStacks,
 } from '../../operations/self-backup/check-nodes.ts';
 import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
 import { findLatestArchives } from '../../operations/self-backup/latest-archives.ts';
@@ -20,13 +22,14 @@ import { listInventory } from '../../state/inventory.ts';
 import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import type { Call } from '../call.ts';
 import { findController } from '../system/controller-link.ts';
-import { buildRecoverRequest, type FleetReport, reportStacks } from './report.ts';
+import { buildRecoverRequest } from './recover-request.ts';
+import { type FleetReport, reportStacks } from './report.ts';
 
 /** Changes no container. Running it again checks only the nodes that could not be checked before. */
 export async function takeOver(
   ctx: OperationContext,
   { recipient }: { readonly recipient: string },
-  { signal }: Call,
+  { signal, note }: Call,
 ): Promise<FleetReport> {
   const { deps } = ctx;
   const { bootstrap, selfBackup } = deps.state.controller;
@@ -50,7 +53,13 @@ export async function takeOver(
     abandonRequests(deps);
     skipMissedSlots(deps);
     const created = inventory.flatMap((applied) => (isCreatedByRequest(deps.state, applied) ? applied.stack : []));
-    record = { ...record, uncheckedNodes: [...byNode.keys()], requestStacks: [...record.requestStacks, ...created] };
+    const heldStacks = listHeldStacks(deps, record.heldStacks ?? []);
+    record = {
+      ...record,
+      uncheckedNodes: [...byNode.keys()],
+      heldStacks,
+      requestStacks: [...record.requestStacks, ...created],
+    };
     bootstrap.put(record);
     const message = `the controller was restored from its backup of ${new Date(record.backupAtMs).toISOString()}`;
     publishEvent(deps, { stack: FLEET, level: 'info', reason: 'Bootstrapped', message, revision: '' });
@@ -78,7 +87,13 @@ export async function takeOver(
     await claimFleet(deps, own.id, warn, signal);
   }
   const stacks = await reportStacks(deps, fleet, archives);
-  const request = await buildRecoverRequest(deps, stacks, archives, warn);
+  const lost = stacks.filter(({ state }) => state === 'waits' || state === 'new' || state === 'no-archive');
+  // The stacks without data need their networks too, and no request covers them.
+  for (const { stack } of lost)
+    await recreateNetworks(ctx, stack, deps.state.stack.externalNetworks.get(stack) ?? [], { signal, note }).catch(
+      (error: unknown) => warn(asFault(error, 'ENGINE_REFUSED').message),
+    );
+  const request = await buildRecoverRequest(ctx, stacks, archives, warn, signal);
   if (request !== null && !deps.trust?.anchor)
     warn(
       'a recovery needs a policy: create one with `windlass trust init` in a clone, and add its anchor to windlass.yaml',

@@ -123,8 +123,14 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
     // The time keeps two bootstraps of one backup apart, so that the later one stops the earlier.
     const generation = Math.max(found.generation + 1, kit.generation + 1, Math.floor(nowMs));
     selfBackup.put({ id: kit.controller, generation, settingsPath: layout.settingsPath, workDir: layout.workDir });
-    const requestStacks = bootstrap.get()?.requestStacks ?? [];
-    bootstrap.put({ backupAtMs: entry.madeAtMs, formerStateDir: backup.stateDir, uncheckedNodes: null, requestStacks });
+    const { requestStacks = [], heldStacks = [] } = bootstrap.get() ?? {};
+    bootstrap.put({
+      backupAtMs: entry.madeAtMs,
+      formerStateDir: backup.stateDir,
+      uncheckedNodes: null,
+      requestStacks,
+      heldStacks,
+    });
     if (layout.overlay !== null) overlay.put({ location: layout.overlay, inode: '' });
   });
 }

@@ -57,6 +57,10 @@ function describeOperation(request: Request): readonly string[] {
       const names = listRequestTargets(request);
       return [
         `The data of ${names.join(', ')} is replaced with archive ${listRequestArchives(request).map(shortenId).join(', ')}, in dependency order.`,
+        ...Object.entries(request.from ?? {}).map(
+          ([name, { stack, archive }]) =>
+            `${name} gets the data and secrets of ${stack}, from archive ${shortenId(archive)}.`,
+        ),
         ...listReplacedStacks(request).map(
           (stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept there.`,
         ),

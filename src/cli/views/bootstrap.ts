@@ -8,7 +8,10 @@ const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : 
 const formatTime = (atMs: number, nowMs: number): string => `${formatAge(Math.max(0, nowMs - atMs))} ago`;
 
 function describeStack({ stack, state, archive, missingPaths, holds }: StackReport, nowMs: number): string {
-  const source = archive && `archive ${archive.id.slice(0, 12)}, made ${formatTime(archive.madeAtMs, nowMs)}`;
+  const original = archive?.stack === stack ? '' : ` of ${archive?.stack}`;
+  const restored = archive?.restoredAtMs ? ` and restored ${formatTime(archive.restoredAtMs, nowMs)}` : '';
+  const source =
+    archive && `archive ${archive.id.slice(0, 12)}${original}, made ${formatTime(archive.madeAtMs, nowMs)}${restored}`;
   const details: Record<StackReport['state'], string> = {
     kept: 'is still on its node',
     waits: `for its data in the ${archive?.isPartial ? 'partial ' : ''}${source}`,

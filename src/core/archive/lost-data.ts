@@ -75,3 +75,19 @@ function holdsShare(payload: PayloadRecord | undefined, original: PayloadRecord,
   if (payload === undefined || !hasData(payload) || payload.plainBytes < original.plainBytes * share) return false;
   return (payload.contentBytes ?? payload.plainBytes) >= (original.contentBytes ?? 0) * share;
 }
+
+/** Names the volumes and folders that held files in the `earlier` backup, and hold none now. */
+export function describeEmptiedData(
+  earlier: Pick<Manifest, 'payloads'>,
+  { payloads }: Pick<Manifest, 'payloads'>,
+): readonly string[] {
+  return payloads.flatMap((payload) => {
+    const before = earlier.payloads.find((candidate) => toDataKey(candidate) === toDataKey(payload));
+    if (!before || payload.file !== undefined || payload.rebuilt || !hasData(before) || before.rebuilt) return [];
+    // A service often creates its empty subfolders again.
+    const isEmptied = !hasData(payload) || (payload.contentBytes === 0 && Boolean(before.contentBytes));
+    if (!isEmptied || String(payload.exclude) !== String(before.exclude)) return [];
+    const kind = payload.kind === 'bind' || payload.kind === 'host' ? 'folder' : 'volume';
+    return `${toDataKey({ ...payload, kind })} is empty, but held data at the last backup: check that its disk is mounted`;
+  });
+}

@@ -1,5 +1,11 @@
 // Says what a request leaves for people to do once it has run. Signers read this before they sign, and in the outcome.
-import { getRequestTarget, listRequestTargets, type Move, type Request } from '../spec/kinds/request.ts';
+import {
+  getRecoverAftermath,
+  getRequestTarget,
+  listRequestTargets,
+  type Move,
+  type Request,
+} from '../spec/kinds/request.ts';
 import { getNodeName, getProjectName } from '../state/stack-id.ts';
 
 const describeHold = (stack: string): string =>
@@ -14,8 +20,9 @@ export function describeAftermath(request: Request): readonly string[] {
       return [`${request.stack} is deployed as git declares it. Only a restore leads back to the old version.`];
     case 'Restore':
     case 'Recover':
-      return listRequestTargets(request).map((stack) =>
-        request.then === 'follow-git'
+      return listRequestTargets(request).map((stack, index) =>
+        (request.kind === 'Recover' ? getRecoverAftermath(request, request.stacks[index]!) : request.then) ===
+        'follow-git'
           ? `${stack} then follows git again, and is deployed if git differs.`
           : describeHold(stack),
       );

@@ -2,7 +2,7 @@
 
 import type { Fault } from '../fault.ts';
 import type { VolumeBacking } from '../storage/location.ts';
-import type { ObservedSwarm } from '../swarm/objects.ts';
+import type { NamedSpec, ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
 import type { RetiredMark } from './retired-mark.ts';
 
@@ -85,6 +85,8 @@ export interface ObservedNetwork {
   readonly key: string;
   readonly configHash: string;
   readonly internal: boolean;
+  /** What creates it again. Only a network that was made by hand has it. */
+  readonly spec?: NamedSpec;
 }
 
 export interface ObservedVolume {

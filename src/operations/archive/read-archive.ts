@@ -4,6 +4,7 @@ import { type ParsedArchive, readManifest } from '../../core/archive/manifest.ts
 import type { RecoverEdge } from '../../core/archive/recover-order.ts';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
+import type { Recover } from '../../core/spec/kinds/request.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { ArchivedFiles } from '../../ports/archived-files.ts';
@@ -52,12 +53,12 @@ export async function readArchiveGroup(archives: ArchiveBackend, id: string) {
     : { members: [{ stack: parsed.manifest.stack, archive: id }], edges: [] };
 }
 
-/** Combines the archives of a recovery into one group. Of several archives that hold a stack, the first counts. */
+/** Combines the archives of a recovery into one group. Of several archives that hold a stack, `from` or else the first counts. */
 export async function readRequestedGroup(
   archives: ArchiveBackend,
-  { archive, moreArchives = [] }: { readonly archive: string; readonly moreArchives?: readonly string[] },
+  { archive, moreArchives = [], from = {} }: Pick<Recover, 'archive' | 'moreArchives' | 'from'>,
 ) {
-  const members: { readonly stack: string; readonly archive: string }[] = [];
+  const members = Object.entries(from).map(([stack, origin]) => ({ stack, archive: origin.archive }));
   const edges: RecoverEdge[] = [];
   for (const id of [archive, ...moreArchives]) {
     const group = await readArchiveGroup(archives, id);

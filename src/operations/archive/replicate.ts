@@ -7,6 +7,7 @@ import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
+import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
@@ -36,11 +37,8 @@ export function listReplicaStatuses({
   }));
 }
 
-/**
- * Returns true if a backup or group is not known to be in the replica. Safety archives are not replicated by default.
- */
-export const isReplicaBehind = (status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
-  listed.some((entry) => shouldReplicate(entry) && !status.has.has(entry.id));
+export const isReplicaBehind = (state: State, status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
+  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry));
 
 /** Returns true if the replica has an archive that is damaged in the main store. */
 export const canRepairMainStore = (
@@ -52,8 +50,11 @@ export const canRepairMainStore = (
 const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
   entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
 
-const shouldReplicate = (entry: ArchiveStoreEntry): boolean =>
-  entry.kind === 'group' || (entry.kind === 'archive' && entry.purpose === 'backup');
+/** A safety archive is left out unless it was restored, which makes it the last state of its stack. */
+const shouldReplicate = (state: State, entry: ArchiveStoreEntry): boolean =>
+  entry.kind === 'archive'
+    ? entry.purpose === 'backup' || parseArchivePin(state.archive.pins.get(entry.id) ?? '')?.kind === 'restored'
+    : entry.kind === 'group';
 
 export interface ReplicationResult extends ArchiveCopyResult {
   readonly replica: string;
@@ -108,7 +109,8 @@ export async function replicate(
   const copySnapshots: SnapshotCopier = async (blobs, { repair }) =>
     (await replica.copySnapshots?.(blobs, { signal, repair: repair || [...replicaIds].some(isCopyDamaged) })) ?? null;
   const wanted =
-    options.ids ?? listed.filter((entry) => shouldReplicate(entry) || isCopyDamaged(entry.id)).map(({ id }) => id);
+    options.ids ??
+    listed.filter((entry) => shouldReplicate(state, entry) || isCopyDamaged(entry.id)).map(({ id }) => id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
   const copied: string[] = [];
   const failures: { id: string; code: string; message: string }[] = [];

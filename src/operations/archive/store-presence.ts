@@ -1,4 +1,6 @@
 // Checks that an archive store is there, and starts afresh in place of one that is gone.
+
+import { toStream } from '../../core/async/to-stream.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
@@ -21,6 +23,12 @@ export async function probeMainStore({ archives, installation }: Dependencies): 
   if (!archives) return;
   if (archives.directory !== undefined) await installation?.assertDurable(archives.directory);
   await probeStore(getMainStore(archives));
+}
+
+/** Throws unless the store accepts a write. The blob has the wrong digest, so the store discards it again. */
+export async function probeWrite(store: ArchiveStore, signal: AbortSignal): Promise<void> {
+  const expected = { digest: NONEXISTENT_ARCHIVE_ID, sizeBytes: 1 };
+  await store.putBlob(toStream(new Uint8Array(1)), signal, expected).catch(ignoreCodes('ARCHIVE_DAMAGED'));
 }
 
 /**

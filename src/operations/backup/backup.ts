@@ -1,6 +1,7 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
 import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
+import { describeEmptiedData } from '../../core/archive/lost-data.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
@@ -43,7 +44,7 @@ import {
   unmarkDumpedServers,
 } from './backup-sources.ts';
 import { findBackupSubject } from './backup-subject.ts';
-import { createBlobWriter } from './blob-writer.ts';
+import { createBlobWriter, readLastManifest } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
@@ -370,16 +371,22 @@ async function writeArchive(
     if (partial) note(`warning: the archive${suffix}`);
     const unstopped = describeLiveData(manifest);
     const killed = describeKilledWriters(manifest);
-    for (const line of [...unstopped, ...killed]) note(`warning: ${line}`);
+    const previous = purpose === 'backup' ? await readLastManifest(deps, stack.name) : null;
+    const emptied = previous ? describeEmptiedData(previous, manifest) : [];
+    for (const line of [...unstopped, ...killed, ...emptied]) note(`warning: ${line}`);
     // A service with `quiesce: none` keeps running on purpose.
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
     publishEvent(deps, {
       stack: stack.name,
-      level: partial || hasOtherWriters || undumped.length > 0 ? 'warning' : 'info',
+      level: partial || hasOtherWriters || undumped.length + emptied.length > 0 ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...undumped].join(
-        '; ',
-      ),
+      message: [
+        `archive ${archive}${suffix}`,
+        ...(hasOtherWriters ? unstopped : []),
+        ...killed,
+        ...undumped,
+        ...emptied,
+      ].join('; '),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };
@@ -397,7 +404,7 @@ async function writeArchive(
 }
 
 /** Throws REPOSITORY_REFUSED if no restic repository is configured. */
-function requireRepository({ repository }: ArchiveBackend): BlobRepository {
+export function requireRepository({ repository }: ArchiveBackend): BlobRepository {
   if (repository) return repository;
   throw new Fault(
     'REPOSITORY_REFUSED',

@@ -20,6 +20,7 @@ import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
 import { chooseBootMode } from '../../core/spec/restore-boot.ts';
 import { resolveVarValue } from '../../core/spec/validate/app-vars.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
+import { findLastRestore } from '../../state/last-restore.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
@@ -263,10 +264,7 @@ async function describeDataOrigin(
     const info = await (await getNodePaths({ hostFiles })).inspect(source.path).catch(() => null);
     if (info?.createdAtMs !== undefined) createdAt.set(toDataKey(identity), new Date(info.createdAtMs).toISOString());
   }
-  const [restore] = state.request.restores
-    .list()
-    .filter(({ plan, phase }) => plan.target === stack && !plan.upgrade && phase === 'done')
-    .toSorted((a, b) => b.endedAtMs - a.endedAtMs);
+  const restore = findLastRestore(state, stack);
   // Storage that was created after the restore does not hold the restored data.
   const isRestored = restore && [...createdAt.values()].every((time) => Date.parse(time) <= restore.endedAtMs);
   return {

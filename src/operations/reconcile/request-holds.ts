@@ -28,12 +28,16 @@ export const createUnrestoredHold = (request: string, stack: string, sinceMs: nu
   );
 
 /** The same hold, for a stack whose data was lost with its host. */
-export const createLostHold = (stack: string, archive: string | undefined, sinceMs: number): Hold =>
+export const createLostHold = (
+  stack: string,
+  archive: { readonly id: string; readonly stack: string } | undefined,
+  sinceMs: number,
+): Hold =>
   createHold(
     'unrestored',
     archive === undefined
       ? `its data was lost with its host, and it has no archive; run \`windlass resume ${stack}\` to deploy it empty`
-      : `its data is only in an archive; run the request that bootstrap printed, or \`windlass request recover --stacks ${stack} --archive ${archive} --push\`; \`windlass resume ${stack}\` deploys it empty`,
+      : `its data is only in an archive; run the request that bootstrap printed, or \`windlass request recover --stacks ${stack} --archive ${archive.id}${archive.stack === stack ? '' : ` --from ${stack}=${archive.stack}:${archive.id}`} --push\`; \`windlass resume ${stack}\` deploys it empty`,
     sinceMs,
   );
 

@@ -14,6 +14,7 @@ import { describeUnplanned } from '../../core/storage/record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { assessRunningStack } from './update-health.ts';
@@ -50,6 +51,7 @@ export function updateStackStatus(
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
   if (evaluated) storeWindows(deps, evaluated);
+  if (evaluated) recordExternalNetworks(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);

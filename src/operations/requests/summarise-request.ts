@@ -6,12 +6,13 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
-import { isInPlaceRequest, listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
+import { getArchivedName, isInPlaceRequest, listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { describeRequestRotations } from '../restore/recover/member-request.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
 import { getStoredDiscards, listRequestDiscards } from './request-discards.ts';
 import { listRequestProgress } from './request-progress.ts';
@@ -50,6 +51,8 @@ export async function summariseRequest(
   const discards =
     isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
+  if (isPending && archive && request?.kind === 'Recover')
+    for (const line of (await attempt(describeRequestRotations(ctx, request, signal))) ?? []) warnings.add(line);
   const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;
   for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
@@ -93,7 +96,7 @@ async function describeArchive(
   const parsed = request.kind === 'Recover' ? readManifest(bytes) : null;
   const group = parsed?.kind === 'group' ? parsed.manifest : null;
   const requested = request.kind === 'Recover' ? request.stacks : [];
-  const isCombined = request.kind === 'Recover' && request.moreArchives !== undefined;
+  const isCombined = request.kind === 'Recover' && (request.moreArchives ?? request.from) !== undefined;
   const members = isCombined ? (await readRequestedGroup(archives, request)).members : group?.members;
   const ids = members ? members.flatMap(({ stack, archive }) => (requested.includes(stack) ? archive : [])) : [id];
   const manifests = [];
@@ -127,7 +130,8 @@ async function describeArchive(
 /** Finds the signs of a misspelled stack or a wrong archive. */
 function listMismatches({ store }: Dependencies, request: Request, archive: RequestedArchive | null): string[] {
   const warnings: string[] = [];
-  const sources = request.kind === 'Recover' ? request.stacks : [request.stack];
+  const sources =
+    request.kind === 'Recover' ? request.stacks.map((stack) => getArchivedName(request, stack)) : [request.stack];
   for (const stack of sources)
     if (archive && !archive.stacks.includes(stack))
       warnings.push(

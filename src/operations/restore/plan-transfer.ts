@@ -25,7 +25,12 @@ export async function planTransfer(
   { plannedProviders, stopped, isSourceDead }: TransferOptions = {},
 ): Promise<RestorePlanResult> {
   const { stack, target = stack } = request;
-  const plan = () => planRestore(ctx, request, signal, plannedProviders, stopped);
+  const plan = async (): Promise<RestorePlanResult> => {
+    const result = await planRestore(ctx, request, signal, plannedProviders, stopped);
+    // In a recovery, another stack may create what is missing.
+    if (result.kind === 'wait' || plannedProviders || result.missing.length === 0) return result;
+    return { kind: 'wait', why: result.missing.map(({ message }) => message).join('; ') };
+  };
   if (getNodeName(stack) === getNodeName(target) || ctx.deps.store.applied(target)) return plan();
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
   const volume = await findTakenVolume(ctx, target, manifest);

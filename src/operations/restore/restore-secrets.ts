@@ -2,7 +2,8 @@
 import { Fault } from '../../core/fault.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { RestoreJournal } from './restore-journal.ts';
-import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
+import { selectVaultValues } from './rotated-secrets.ts';
+import { describeSecretCopies, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
 
 /** Runs before the stack is rendered, so that rendering finds the archived secrets instead of generating new ones. */
 export async function restoreSecrets(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
@@ -13,7 +14,7 @@ export async function restoreSecrets(journal: RestoreJournal, signal: AbortSigna
       throw new Fault('VAULT_UNREACHABLE', 'cannot restore the archived secrets: no vault is configured');
     const { manifest } = await readArchive(archives, journal.plan.archive);
     const content = {
-      values: await openVaultValues(journal.ctx.deps, manifest, signal),
+      values: await selectVaultValues(journal.ctx.deps, manifest, journal.plan, signal),
       stack,
       target,
       group: manifest.group,

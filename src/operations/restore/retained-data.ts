@@ -7,6 +7,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import { getHostPath } from '../../core/storage/location.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
+import { listRestoresWithoutBackup } from '../../state/last-restore.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
@@ -33,9 +34,13 @@ function releaseSafetyArchives(state: State, nowMs: number): void {
 /** How long the detailed result of a request is kept. Its receipt is kept forever. */
 const RECORD_RETENTION_MS = 90 * 24 * 60 * 60_000;
 
-/** Records are large because they contain plans. They expire unless they are unfinished or still have retained data. */
+/**
+ * Records are large because they contain plans. They expire unless they are unfinished, still have retained data,
+ * or tell a bootstrap which archive a stack needs.
+ */
 function deleteExpiredRecords(state: State, nowMs: number): void {
   const needed = new Set(state.volume.retained.list().map((retained) => retained.restore));
+  if (state.controller.selfBackup.get()) for (const { id } of listRestoresWithoutBackup(state)) needed.add(id);
   const { restores, recoveries, clones, discards } = state.request;
   for (const repository of [restores, recoveries, clones, discards])
     for (const [id, { endedAtMs }] of repository.entries()) {

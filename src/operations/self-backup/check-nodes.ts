@@ -18,7 +18,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getConnection, recordEngine } from '../nodes/engine-identity.ts';
 import { readPins } from '../overlay/pins.ts';
-import { createLostHold, isMovedHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
+import { createLostHold, isMovedHold, isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
 import { getStacksDir, getTreeDir, pathWithin } from '../stack-paths.ts';
 import type { LatestArchive } from './latest-archives.ts';
 
@@ -135,8 +135,15 @@ async function isStillThere(
   return true;
 }
 
+/** Call it before the nodes are checked. `earlier` is the result for a host that was lost before its recovery. */
+export const listHeldStacks = ({ store }: Dependencies, earlier: readonly string[]): readonly string[] =>
+  [...store.allHolds()].flatMap(([stack, holds]) =>
+    holds.some(isRestoredHold) || (earlier.includes(stack) && holds.some(isUnrestoredHold)) ? stack : [],
+  );
+
 function holdForData({ store, clock }: Dependencies, stack: string, archive: LatestArchive | undefined): void {
-  if (!store.holds(stack).some(isMovedHold)) store.putHold(stack, createLostHold(stack, archive?.id, clock.nowMs()));
+  const source = archive && { id: archive.id, stack: archive.manifest.stack };
+  if (!store.holds(stack).some(isMovedHold)) store.putHold(stack, createLostHold(stack, source, clock.nowMs()));
 }
 
 function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive | undefined): void {
@@ -149,7 +156,9 @@ function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive |
     isFromArchive ||
     (applied !== null && (listData(deps, applied, formerStateDir).length > 0 || applied.anonymousVolumes?.length));
   const holds = store.holds(stack);
-  const earlier = holds.find((hold) => hold.kind === 'held' && !isUnrestoredHold(hold) && !isMovedHold(hold));
+  const earlier = holds.find(
+    (hold) => hold.kind === 'held' && ![isUnrestoredHold, isMovedHold, isRestoredHold].some((is) => is(hold)),
+  );
   if (needsRecovery && !(applied && isTemporaryStack(state, applied))) {
     // A stack has one such hold, and the recovery ends it. It must not also end the operator's reason to stay off git.
     if (earlier && !holds.some(({ kind }) => kind === 'suspended')) {

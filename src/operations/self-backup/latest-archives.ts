@@ -1,7 +1,11 @@
-// Finds the newest trusted archive of each stack, in whichever store has it.
+// Finds the trusted archive that is closest to each stack's last state, in whichever store has it.
+
+import type { DataOrigin } from '../../core/archive/last-state.ts';
+import { rankArchives } from '../../core/archive/last-state.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { listLastRestores, toDataOrigin } from '../../state/last-restore.ts';
 import { forgetStore, toCopyId } from '../../state/store-memory.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -11,6 +15,8 @@ export interface LatestArchive {
   readonly id: string;
   readonly manifest: Manifest;
   readonly isPartial: boolean;
+  /** Set if the stack has no backup since its last restore, move or clone. */
+  readonly origin?: DataOrigin;
 }
 
 type ListedBackup = Extract<ArchiveStoreEntry, { kind: 'archive' }> & {
@@ -49,17 +55,24 @@ export async function findLatestArchives(
         );
       for (const entry of listed)
         if (entry.kind === 'damaged') warn(`${describeStore(replica)}: cannot read archive ${entry.id.slice(0, 12)}`);
-        else if (entry.kind === 'archive' && entry.purpose === 'backup') backups.push({ ...entry, store, replica });
+        else if (entry.kind === 'archive') backups.push({ ...entry, store, replica });
     } catch (error) {
       const { message } = asFault(error, 'ARCHIVE_FAILED');
       warn(`cannot list ${describeStore(replica)}, which may have newer archives: ${message}`);
     }
-  for (const { id, stack, partial, store, replica } of backups.sort((a, b) => b.madeAtMs - a.madeAtMs)) {
-    if (latest.has(stack)) continue;
-    const { damagedAtMs, copyDamagedAtMs } = state.archive;
-    if ((replica === undefined ? damagedAtMs.get(id) : copyDamagedAtMs.get(toCopyId(replica, id))) !== null) continue;
-    const read = await readArchive({ ...archives, store }, id).catch(ignoreCodes('ARCHIVE_UNTRUSTED'));
-    if (read) latest.set(stack, { id, manifest: read.manifest, isPartial: partial === true });
+  const restores = listLastRestores(state);
+  for (const stack of new Set([...backups.map(({ stack }) => stack), ...restores.keys()])) {
+    const restore = restores.get(stack);
+    const origin = restore && toDataOrigin(restore);
+    for (const { id, partial, store, replica, madeAtMs } of rankArchives(backups, stack, origin)) {
+      const { damagedAtMs, copyDamagedAtMs } = state.archive;
+      if ((replica === undefined ? damagedAtMs.get(id) : copyDamagedAtMs.get(toCopyId(replica, id))) !== null) continue;
+      const read = await readArchive({ ...archives, store }, id).catch(ignoreCodes('ARCHIVE_UNTRUSTED'));
+      if (!read) continue;
+      const since = origin && madeAtMs < origin.restoredAtMs && { origin };
+      latest.set(stack, { id, manifest: read.manifest, isPartial: partial === true, ...since });
+      break;
+    }
   }
   return latest;
 }

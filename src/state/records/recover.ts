@@ -1,6 +1,7 @@
 // The stored plan and progress of a recovery.
 
 import type { ScheduledTarget } from '../../core/archive/recover-schedule.ts';
+import type { RecordedNetwork } from '../../core/plan/externals.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
@@ -14,6 +15,8 @@ export interface RecoverStep {
   readonly replaces?: true;
 }
 
+export type PlannedNetwork = RecordedNetwork & { readonly target: string };
+
 /** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
 export interface RecoverPlan {
   /** The ID of a group archive or of a single stack's archive. */
@@ -25,6 +28,8 @@ export interface RecoverPlan {
    * of a plan without it stay valid. Such a plan runs in the order of `layers`.
    */
   readonly schedule?: readonly ScheduledTarget[];
+  /** The external networks to create first. They are excluded from the digest, because anyone may create them meanwhile. */
+  readonly networks?: readonly PlannedNetwork[];
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }

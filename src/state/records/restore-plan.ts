@@ -28,7 +28,16 @@ export interface RestoreOverrides {
   readonly isSuccessor?: true;
 }
 
+/** The secrets that were rotated after the backup keep their values. */
+export interface CurrentSecrets {
+  /** The stack whose scope has them. */
+  readonly owner: string;
+  /** The keys that get their archived value all the same. */
+  readonly except: readonly string[];
+}
+
 export interface RestoreRequest extends RestoreOverrides {
+  readonly currentSecrets?: CurrentSecrets;
   readonly stack: string;
   /** Defaults to `stack`, which restores in place. */
   readonly target?: string;
@@ -107,6 +116,8 @@ export interface RestorePlan {
   readonly replaced: readonly ReplacedData[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
+  /** Absent unless a secret was rotated. */
+  readonly currentSecrets?: CurrentSecrets;
   readonly upgrade?: DatabaseUpgrade;
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];

@@ -36,4 +36,6 @@ export interface BootstrapRecord {
   readonly uncheckedNodes: readonly string[] | null;
   /** The stacks that only a request had created, which git cannot bring back. */
   readonly requestStacks: readonly string[];
+  /** The stacks that were held after a restore, and that their recovery holds again. */
+  readonly heldStacks?: readonly string[];
 }

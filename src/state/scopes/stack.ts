@@ -3,6 +3,7 @@
 import type { Reloaded } from '../../core/diff/context.ts';
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
+import type { RecordedNetwork } from '../../core/plan/externals.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
@@ -39,6 +40,9 @@ export function defineStackScope(store: StateStore) {
     leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
     /** It survives an uninstall, because the data does. */
     storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
+    externalNetworks: define<readonly RecordedNetwork[]>('external-networks/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     /** The last mark of a moved stack on its engine, with the reason of its hold. That is null once it is removed. */
     retiredMarks: define<{ readonly id: string; readonly reason: string | null }>('retired-mark/'),
     /** The deployment before the current one, which is the default target of a rollback. */

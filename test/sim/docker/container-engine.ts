@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { toAbortFault } from '../../../src/adapters/docker/api/client.ts';
-import { composeLabel, toObservedVolume } from '../../../src/adapters/docker/api/objects.ts';
+import { composeLabel, toObservedNetwork, toObservedVolume } from '../../../src/adapters/docker/api/objects.ts';
 import { ContainerCache } from '../../../src/adapters/docker/container-cache.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { parseRawJson, toJs } from '../../../src/core/render/raw-json.ts';
@@ -250,14 +250,9 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             }
             return engine.observed(container, memory.wasStoppedManually(container.id), detail);
           }),
-          networks: [...engine.networks.values()].map(({ id, name, labels, internal }) => ({
-            id,
-            name,
-            project: labels[composeLabel.project] ?? '',
-            key: labels[composeLabel.network] ?? '',
-            configHash: labels[composeLabel.configHash] ?? '',
-            internal,
-          })),
+          networks: [...engine.networks.values()].map(({ id, name, labels, internal }) =>
+            toObservedNetwork({ Id: id, Name: name, Labels: labels, Internal: internal }),
+          ),
           volumes: [...engine.volumes.values()].map(({ name, labels, options }) =>
             toObservedVolume({ Name: name, Labels: labels, Options: options ?? null }),
           ),
@@ -459,6 +454,10 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       ),
     disconnect: (id, network, signal) =>
       mutateContainer('disconnect', id, signal, (container) => engine.disconnect(container, network)),
+    createNetwork: ({ Name: name, Labels, Internal }, signal) =>
+      call({ method: 'createNetwork', mutating: true, target: name, signal }, () => {
+        engine.addNetwork({ name, internal: Internal === true, labels: Labels ?? {} });
+      }),
     removeNetwork: (id, signal) =>
       call({ method: 'removeNetwork', mutating: true, target: id, signal }, () => engine.removeNetwork(id)),
     removeVolume: (name, signal) =>

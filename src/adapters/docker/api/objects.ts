@@ -1,5 +1,6 @@
 // Maps Docker Engine API objects to observed state. Fields that the engine omits get empty defaults.
 
+import { toNetworkSpec } from '../../../core/plan/externals.ts';
 import type { Endpoint } from '../../../core/render/endpoint.ts';
 import type { Resources } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
@@ -157,6 +158,7 @@ export function toObservedContainer(
 
 export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
   const labels = api.Labels ?? {};
+  const spec = toNetworkSpec({ ...api, Labels: labels });
   return {
     id: api.Id,
     name: api.Name,
@@ -164,6 +166,7 @@ export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
     key: labels[composeLabel.network] ?? '',
     configHash: labels[composeLabel.configHash] ?? '',
     internal: api.Internal ?? false,
+    ...(spec && { spec }),
   };
 }
 

@@ -1,7 +1,7 @@
 // Builds request documents from arguments and flags. `readRequest` validates them afterwards.
 
 import { parseJson } from '../../../core/json.ts';
-import { getProjectName } from '../../../core/state/stack-id.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Flags, listFlag, textFlag } from '../../command.ts';
 
@@ -49,10 +49,16 @@ function parseVarValue(text: string): unknown {
   return typeof value === 'number' && String(value) !== text ? text : value;
 }
 
-function readPorts(flags: Flags): Readonly<Record<string, readonly string[]>> | undefined {
-  const ports = new Map<string, string[]>();
-  for (const [service, port] of readPairs(flags, 'port')) ports.set(service, [...(ports.get(service) ?? []), port]);
-  return ports.size === 0 ? undefined : Object.fromEntries(ports);
+function readLists(flags: Flags, name: string): Readonly<Record<string, readonly string[]>> | undefined {
+  const lists = new Map<string, string[]>();
+  for (const [key, value] of readPairs(flags, name)) lists.set(key, [...(lists.get(key) ?? []), value]);
+  return lists.size === 0 ? undefined : Object.fromEntries(lists);
+}
+
+function parseOrigin(text: string): RequestDocument {
+  const [, stack, archive] = /^([^:]+):([0-9a-f]{64})$/.exec(text) ?? [];
+  if (stack === undefined) throw new UsageError(`--from takes STACK=ORIGINAL:ID with a full archive ID, not ${text}`);
+  return { stack: formatStackId(getProjectName(stack), getNodeName(stack)), archive };
 }
 
 /** Splits STACK.SERVICE at the first dot, because only service names may contain dots. */
@@ -60,7 +66,7 @@ function readPortsByStack(
   flags: Flags,
 ): Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> | undefined {
   const stacks: Record<string, Record<string, readonly string[]>> = {};
-  for (const [name, ports] of Object.entries(readPorts(flags) ?? {})) {
+  for (const [name, ports] of Object.entries(readLists(flags, 'port') ?? {})) {
     const [, stack, service] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
     if (stack === undefined || service === undefined)
       throw new UsageError(`--port takes STACK.SERVICE=PORT here, not ${name}=${ports[0]}`);
@@ -76,7 +82,7 @@ const readSkippedPlugs = (flags: Flags): readonly string[] | undefined => {
 
 const readOverrides = (flags: Flags): RequestDocument => ({
   vars: readMap(flags, 'var', parseVarValue),
-  ports: readPorts(flags),
+  ports: readLists(flags, 'port'),
   integrate: readMap(flags, 'integrate', (text) => text),
   skipIntegration: readSkippedPlugs(flags),
   images: textFlag(flags, 'images'),
@@ -105,11 +111,15 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
 }
 
 export function buildRecoverDocument(_: readonly string[], flags: Flags): RequestDocument {
+  const hold = textFlag(flags, 'hold');
   return omitUndefined({
     ...buildHeader('Recover'),
     stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
+    from: readMap(flags, 'from', parseOrigin),
+    hold: hold && splitCommas(hold),
+    archivedSecrets: readLists(flags, 'archived-secret'),
     rename: readMap(flags, 'rename', (text) => text),
     ports: readPortsByStack(flags),
     skipIntegration: readSkippedPlugs(flags),

@@ -46,7 +46,9 @@ export async function pinArchive(
   // A stack that exists now takes precedence over one that only has archives, such as the old copy after a move.
   const document = pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]);
   const { kind, stack, stacks = [stack], archive: given } = document;
-  const need: ArchiveNeed = { stacks: stacks as readonly string[], acceptsGroup: kind === 'Recover' };
+  // A stack in `from` has its archive there.
+  const own = (stacks as readonly string[]).filter((name) => !Object.hasOwn(document['from'] ?? {}, name));
+  const need: ArchiveNeed = { stacks: own, acceptsGroup: kind === 'Recover' };
   const isFullId = typeof given === 'string' && given.length === 64;
   const allowsUnknown = context.flags['allow-unknown'] === true;
   const check = { stacks: need.stacks, declared, mayBeGone: kind === 'Purge', allowsUnknown };

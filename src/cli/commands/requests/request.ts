@@ -135,6 +135,19 @@ export const recover: Command = {
     },
     stacks: { type: 'string', value: 'NAME,…', help: "the stacks to recover; '*@NODE' selects all of a node's" },
     node: { ...node, help: 'recover onto this node, and replace the copies on their old node' },
+    from: {
+      type: 'string',
+      multiple: true,
+      value: 'STACK=ORIGINAL:ID',
+      help: 'recover a moved or cloned stack from this archive of its original; may be repeated',
+    },
+    hold: { type: 'string', value: 'NAME,…', help: 'keep these stacks at the restored version, whatever --then says' },
+    'archived-secret': {
+      type: 'string',
+      multiple: true,
+      value: 'STACK=KEY',
+      help: 'give a secret that was rotated since the backup its archived value; may be repeated',
+    },
     rename: {
       type: 'string',
       multiple: true,

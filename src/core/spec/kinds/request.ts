@@ -121,6 +121,28 @@ export const Recover = Type.Object(
       }),
     ),
     node: Type.Optional(Name),
+    from: Type.Optional(
+      mapOf(
+        StackId,
+        Type.Object({ stack: StackId, archive: Archive }, strict),
+        'a map of stacks to the archive of another stack that holds their data, as after a move or a clone',
+      ),
+    ),
+    hold: Type.Optional(
+      Type.Array(StackId, {
+        minItems: 1,
+        maxItems: 500,
+        uniqueItems: true,
+        description: 'the stacks that stay at the restored version, whatever `then` says',
+      }),
+    ),
+    archivedSecrets: Type.Optional(
+      mapOf(
+        StackId,
+        Type.Array(Type.String({ pattern: '^[^\\u0000-\\u001f]{1,1000}$' }), { minItems: 1, maxItems: 200 }),
+        'a map of stacks to the secrets that get their archived value back, although they were rotated since',
+      ),
+    ),
     rename: Type.Optional(mapOf(StackId, StackId, 'a map of stacks to the names under which they are recovered')),
     ports: Type.Optional(
       mapOf(StackId, ports, 'a map of stack names in the archive to the ports that their services publish'),
@@ -275,10 +297,22 @@ export function listReplacedStacks(request: Pick<Recover, 'stacks' | 'rename' | 
   });
 }
 
+export const getRecoverAftermath = ({ then, hold }: Pick<Recover, 'then' | 'hold'>, stack: string): Recover['then'] =>
+  hold?.includes(stack) ? 'hold' : then;
+
+const listOrigins = (request: Request) => (request.kind === 'Recover' ? Object.values(request.from ?? {}) : []);
+
 export const listRequestArchives = (request: Request): readonly string[] => [
-  ...(isInPlaceRequest(request) || request.archive === undefined ? [] : [request.archive]),
-  ...(request.kind === 'Recover' ? (request.moreArchives ?? []) : []),
+  ...new Set([
+    ...(isInPlaceRequest(request) || request.archive === undefined ? [] : [request.archive]),
+    ...(request.kind === 'Recover' ? (request.moreArchives ?? []) : []),
+    ...listOrigins(request).map(({ archive }) => archive),
+  ]),
 ];
+
+/** Returns the name that one of the request's stacks has in its archive. */
+export const getArchivedName = ({ from = {} }: Pick<Recover, 'from'>, stack: string): string =>
+  from[stack]?.stack ?? stack;
 
 export const listRequestSources = (request: Request): readonly string[] =>
   request.kind === 'Recover' ? request.stacks : [request.stack];
@@ -294,4 +328,10 @@ export function listRequestTargets(request: Request): readonly string[] {
  * them.
  */
 export const listAffectedStacks = (request: Request): readonly string[] =>
-  [...new Set([...listRequestSources(request), ...listRequestTargets(request)])].sort();
+  [
+    ...new Set([
+      ...listRequestSources(request),
+      ...listOrigins(request).map(({ stack }) => stack),
+      ...listRequestTargets(request),
+    ]),
+  ].sort();

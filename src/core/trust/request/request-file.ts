@@ -142,16 +142,14 @@ function checkTargets(request: Request, addError: AddError): void {
         addError(['target'], 'a stack cannot be moved onto itself', '`target` must differ from `stack`');
       return;
     case 'Recover': {
-      const { stacks, rename = {}, ports = {} } = request;
+      const { stacks, rename = {}, ports = {}, from: origins = {}, archivedSecrets = {}, hold = [] } = request;
       const names = new Map<string, string>();
-      for (const [field, byStack] of Object.entries({ rename, ports }))
-        for (const from of Object.keys(byStack))
-          if (!stacks.includes(from))
-            addError(
-              [field, from],
-              `\`${from}\` is not listed in \`stacks\``,
-              `expected one of ${formatNameList(stacks)}`,
-            );
+      const keys = Object.entries({ rename, ports, from: origins, archivedSecrets }).flatMap(([field, byStack]) =>
+        Object.keys(byStack).map((stack) => ({ stack, path: [field, stack] })),
+      );
+      for (const { stack, path } of [...keys, ...hold.map((stack) => ({ stack, path: ['hold'] }))])
+        if (!stacks.includes(stack))
+          addError(path, `\`${stack}\` is not listed in \`stacks\``, `expected one of ${formatNameList(stacks)}`);
       for (const stack of stacks) {
         const name = getRecoverTarget(request, stack);
         const other = names.get(name);

@@ -4,6 +4,7 @@ import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { getAt } from '../../../core/json.ts';
+import { listMissingExternals } from '../../../core/plan/externals.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
@@ -259,7 +260,11 @@ async function findArrivalObstacle(
       return `${stack} integrates ${provider}, which does not move to node ${node}: create a new request with --integrate ${plug}=A-STACK-THERE or --skip-integration ${plug}`;
   // Variables may change the ports and names.
   if (vars) return null;
-  const { containers } = (await ctx.forStack(target).observer.observe('known')).observed;
+  const index = await ctx.forStack(target).observer.observe('known');
+  // The storage check judges the volumes.
+  const network = listMissingExternals(desired, index, []).find(({ kind }) => kind === 'network');
+  if (network) return `on node ${node}, ${network.message}`;
+  const { containers } = index.observed;
   for (const service of desired.services.filter(({ replicas }) => replicas > 0))
     for (const container of containers) {
       if (container.name === service.containerName) return `container ${container.name} already exists on node ${node}`;

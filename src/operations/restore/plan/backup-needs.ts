@@ -8,6 +8,9 @@ import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { Payloads } from '../../../ports/payloads.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { probeMainStore } from '../../archive/store-presence.ts';
+import { getMainStore, probeWrite } from '../../archive/store-presence.ts';
+import { requireRepository } from '../../backup/backup.ts';
+import { selectResticSources } from '../../backup/backup-sources.ts';
 import type { BackupSource } from '../../backup/capture/data-location.ts';
 import { type NextBackupOptions, planNextBackup } from '../../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../context.ts';
@@ -29,7 +32,7 @@ export interface BackupNeeds {
   readonly warnings: readonly string[];
 }
 
-/** Throws PAYLOAD_NO_WAY, or the fault of a store that is gone or unreachable. */
+/** Throws PAYLOAD_NO_WAY, or the fault with which the backup would fail. */
 export async function checkBackup(
   parent: OperationContext,
   stack: string,
@@ -50,12 +53,19 @@ export async function checkBackup(
     const obstacle = await payloads.findWriteObstacle?.(file, signal);
     if (obstacle) throw noWayFault(obstacle);
   }
-  const unknown = (why: string): string => `cannot check free space for ${subject}: ${ctx.deps.redact(why)}`;
-  const next = await planNextBackup(ctx, stack, options, signal).catch((error: unknown) => {
+  const refuse = (error: unknown): never => {
     if (signal.aborted || !(error instanceof Fault || error instanceof InvalidStack)) throw error;
-    return error.message;
-  });
-  if (typeof next === 'string') return { needs: [], data: [], warnings: [unknown(next)] };
+    if (error instanceof InvalidStack) throw noWayFault(error.message);
+    throw new Fault(error.code, `cannot take ${subject}${skipping}: ${error.message}`, {
+      data: error.data,
+      cause: error,
+    });
+  };
+  await probeWrite(getMainStore(archives), signal).catch(refuse);
+  const unknown = (why: string): string => `cannot check free space for ${subject}: ${ctx.deps.redact(why)}`;
+  const next = await planNextBackup(ctx, stack, options, signal).catch(refuse);
+  const openRepository = async () => (await requireRepository(archives).open(signal)).close();
+  if (selectResticSources(next.settings, next.capture.captured).size > 0) await openRepository().catch(refuse);
   const [data, warnings]: [StagedData[], string[]] = [[], []];
   let storedBytes = 0;
   for (const captured of next.capture.captured) {

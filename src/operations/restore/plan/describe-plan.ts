@@ -61,7 +61,8 @@ export async function describeRestorePlan(
     for (const path of rebuilt?.paths ?? [])
       lines.push(`${path && `${path} of `}${kind} ${name} is created empty and filled by the first boot`);
   for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
-  for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
+  for (const { scope, key } of plan.currentSecrets ? [] : plan.vaultKeys)
+    lines.push(`secret ${key} of ${scope} is restored to the vault`);
   const declared = live?.fleet.stacks.get(target);
   lines.push(
     plan.followGit

@@ -6,6 +6,7 @@ import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { type ArchivedImages, pinArchivedImage } from '../../../core/images/archived-images.ts';
 import { findPinnedImage } from '../../../core/images/pins.ts';
+import { listRequiredImages } from '../../../core/images/required-images.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
 import { readPlatform } from '../../../core/state/service-fields.ts';
@@ -14,10 +15,10 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
 const PULL_TIMEOUT_MS = 30 * 60_000;
 
-/** Pulls the missing images by digest, which moves no tag. Throws IMAGE_MISSING if one cannot be obtained. */
+/** Pulls the missing images, which moves no tag. Throws IMAGE_MISSING if one cannot be obtained. */
 export async function obtainArchivedImages(
   ctx: OperationContext,
-  { stack, resolved: { desired }, index }: EvaluatedStack,
+  { stack, resolved: { desired }, index, diff, images }: EvaluatedStack,
   archived: ArchivedImages | undefined,
   signal: AbortSignal,
 ): Promise<void> {
@@ -42,6 +43,10 @@ export async function obtainArchivedImages(
       throw createMissingFault(service, pin, `its pull failed (${getErrorMessage(error)})`);
     }
   }
+  if (archived) return;
+  for (const [image, platform] of listRequiredImages({ desired, diff, pins: images.pins }, index, pulled).pull)
+    if (!findObservedImage(index, image))
+      await engine.pull(image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), platform);
 }
 
 const createMissingFault = (service: DesiredService, pin: ImagePin, why: string): Fault =>

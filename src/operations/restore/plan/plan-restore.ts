@@ -4,6 +4,7 @@ import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/arch
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
+import { listMissingExternals } from '../../../core/plan/externals.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
@@ -22,9 +23,10 @@ import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
+import { selectVaultValues } from '../rotated-secrets.ts';
 import { assertRestoredPins, assertStoppableUsers, openRestoreContext } from '../swarm/restore-context.ts';
 import { planRestorePlacement } from '../swarm/restore-placement.ts';
-import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+import { describeSecretCopies, planVaultWrites, previewVault } from '../vault-values.ts';
 import { isPathPayload } from './archived-paths.ts';
 import { checkBackup } from './backup-needs.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
@@ -108,7 +110,7 @@ export async function planRestore(
   await assertStageable(nodeCtx, manifest, target, signal);
   // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
   const isMinted = request.secrets === 'mint';
-  const values = isMinted ? [] : await openVaultValues(deps, manifest, signal);
+  const values = isMinted ? [] : await selectVaultValues(deps, manifest, request, signal);
 
   const live = await readCurrentFleet(ctx);
   const {
@@ -262,6 +264,7 @@ export async function planRestore(
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
+    ...(request.currentSecrets && { currentSecrets: request.currentSecrets }),
     lines: [],
   };
   const changed = evaluated.diff.changes.flatMap(({ service }) => service ?? []);
@@ -290,6 +293,11 @@ export async function planRestore(
     origins,
     droppedByGit,
     needs,
+    missing: listMissingExternals(
+      desired,
+      evaluated.index,
+      volumes.flatMap(({ live }) => live ?? []),
+    ),
   };
 }
 

@@ -1,6 +1,7 @@
 // The request and the plan of a restore.
 
 import type { ComposeProject } from '../../../core/compose/project.ts';
+import type { External } from '../../../core/plan/externals.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { SpaceNeed } from './free-space.ts';
@@ -18,6 +19,8 @@ export type RestorePlanResult =
       readonly droppedByGit: readonly string[];
       /** The disk space that it takes, which a recovery adds up. */
       readonly needs: readonly SpaceNeed[];
+      /** What the stack needs on its node, and does not create. */
+      readonly missing: readonly External[];
     }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };

@@ -4,11 +4,19 @@ import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts'
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
 import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
-import { getRecoverTarget, listReplacedStacks, type Recover } from '../../../core/spec/kinds/request.ts';
+import type { External } from '../../../core/plan/externals.ts';
+import { createsExternal } from '../../../core/plan/externals.ts';
+import {
+  getArchivedName,
+  getRecoverAftermath,
+  getRecoverTarget,
+  listReplacedStacks,
+  type Recover,
+} from '../../../core/spec/kinds/request.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
-import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
-import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { PlannedNetwork, RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
+import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import type { SyntheticFile } from '../../../state/records/synthetic-commit.ts';
 import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
@@ -19,15 +27,15 @@ import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
 import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from '../plan/free-space.ts';
+import { mergePortOverrides } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { planTransfer } from '../plan-transfer.ts';
-import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+import { compareSecrets, describeRotations, selectVaultValues } from '../rotated-secrets.ts';
+import { planVaultWrites, previewVault } from '../vault-values.ts';
+import { chooseCurrentSecrets, recallOverrides } from './member-request.ts';
 import { checkSharedData, type RecoveredStack } from './split-data.ts';
 
-export type RecoverRequest = Pick<
-  Recover,
-  'stacks' | 'archive' | 'moreArchives' | 'node' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
->;
+export type RecoverRequest = Omit<Recover, 'apiVersion' | 'kind' | 'reason' | 'expires'>;
 
 export type RecoverPlanResult =
   | { readonly kind: 'plan'; readonly plan: RecoverPlan }
@@ -58,9 +66,12 @@ export async function planRecover(
   const parsedByStack = new Map<string, ParsedArchive>();
   for (const { stack, archive } of members)
     if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));
+  const earlier = new Map(
+    [...parsedByStack].map(([stack, { manifest }]) => [stack, recallOverrides(deps, request, stack, manifest)]),
+  );
   const order = orderRecovery({
     members,
-    edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
+    edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges, earlier.get(stack))),
     stacks: request.stacks,
     rename: {
       ...request.rename,
@@ -90,19 +101,23 @@ export async function planRecover(
   const layers: RecoverStep[][] = [];
   const plannedMembers: RecoverMember[] = [];
   const recovered: RecoveredStack[] = [];
+  const missing: (External & Pick<RecoverNode, 'stack' | 'target'>)[] = [];
+  const rotations: string[] = [];
   const live = await readCurrentFleet(ctx);
   for (const layer of order) {
     const steps: RecoverStep[] = [];
     for (const node of layer) {
-      const planned = await planMember(
+      const { manifest } = parsedByStack.get(node.stack)!;
+      const currentSecrets = chooseCurrentSecrets(deps, request, node.stack, manifest);
+      const isRotated = currentSecrets && (await compareSecrets(deps, manifest, node.stack, signal)).rotated.length > 0;
+      const planned = await planTransfer(
         new OperationContext({ ...deps, source, vault }),
-        node,
-        request,
-        plannedProviders,
+        { ...toMemberRequest(node, request, earlier.get(node.stack)), ...(isRotated && { currentSecrets }) },
         signal,
+        { plannedProviders, isSourceDead: true },
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
-      if (request.then === 'follow-git' && planned.droppedByGit.length > 0) {
+      if (planned.plan.followGit && planned.droppedByGit.length > 0) {
         const cure = 'mount the same in git, or create a new request without --then follow-git';
         return { kind: 'wait', why: `${node.target}: ${planned.droppedByGit.join('; ')}: ${cure}` };
       }
@@ -118,15 +133,17 @@ export async function planRecover(
       });
       for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
       plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
-      const manifest = parsedByStack.get(node.stack)?.manifest;
+      missing.push(...planned.missing.map((external) => ({ ...external, stack: node.stack, target: node.target })));
+      rotations.push(...(await describeRotations(ctx, manifest, node.target, currentSecrets, signal)));
       // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
       const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
       plannedMembers.push({ ...node, dependsOn, desired: planned.desired });
-      if (manifest) recovered.push({ plan, manifest, origins: planned.origins });
-      if (manifest && vault) {
-        const values = await openVaultValues(deps, manifest, signal);
+      // A moved or cloned stack has already parted from those that its original shared data with.
+      if (manifest.stack === node.stack) recovered.push({ plan, manifest, origins: planned.origins });
+      if (vault) {
+        const values = await selectVaultValues(deps, manifest, plan, signal);
         const baseVault = vault;
-        const content = { values, stack: node.stack, target: node.target, group: manifest.group };
+        const content = { values, stack: manifest.stack, target: node.target, group: manifest.group };
         const { writes } = await planVaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
         vault = previewVault(baseVault, writes, deps.clock);
       }
@@ -141,20 +158,46 @@ export async function planRecover(
   }
   const shared = checkSharedData(ctx, recovered);
   if (shared.why !== null) return { kind: 'wait', why: shared.why };
+  const networks: PlannedNetwork[] = [];
+  for (const external of missing) {
+    const { kind, name, stack, target } = external;
+    const creators = layers.flat().filter((step) => getNodeName(step.target) === getNodeName(target));
+    const isCreated = creators.some(
+      (step) =>
+        (kind === 'volume' && step.restore.volumes.some(({ live }) => live === name)) ||
+        plannedMembers.some(({ target, desired }) => target === step.target && createsExternal(desired, external)),
+    );
+    if (isCreated) continue;
+    // On the stack's own node, a bootstrap has tried already, and a second failure would cost the approvals.
+    const network =
+      kind === 'network' &&
+      getNodeName(stack) !== getNodeName(target) &&
+      deps.state.stack.externalNetworks.get(stack)?.find(({ spec }) => spec.Name === name);
+    if (!network) return { kind: 'wait', why: `${target}: ${external.message}` };
+    networks.push({ ...network, target });
+  }
   const scheduled = scheduleRecovery(plannedMembers);
-  const plan = { archive: request.archive, layers, schedule: scheduled.flat(), lines: [] };
+  const plan = {
+    archive: request.archive,
+    layers,
+    schedule: scheduled.flat(),
+    ...(networks.length > 0 && { networks }),
+    lines: [],
+  };
   const steps = listRecoverSteps(plan);
   const lines = [
     `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
     ...replaced.map((stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept`),
     ...shared.lines,
+    ...rotations,
+    ...networks.map(({ target, spec }) => `${target}: the external network ${spec.Name} is created as it was`),
     ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
   ];
   return { kind: 'plan', plan: { ...plan, lines } };
 }
 
-function listDependsOn(manifest: Manifest | undefined): readonly string[] {
-  const names = manifest?.spec['dependsOn'];
+function listDependsOn(manifest: Manifest): readonly string[] {
+  const names = manifest.spec['dependsOn'];
   return Array.isArray(names) ? names.filter((name) => typeof name === 'string') : [];
 }
 
@@ -163,31 +206,33 @@ function listEdges(
   consumer: string,
   { manifest, derived }: ParsedArchive,
   group: readonly RecoverEdge[],
+  { integrate, skipIntegration }: RestoreOverrides = {},
 ): RecoverEdge[] {
   if (derived.includes('integrate')) return group.filter((edge) => edge.consumer === consumer);
-  return Object.entries(manifest.integrate).map(([plug, { provider }]) => ({ consumer, plug, provider }));
+  const archived = Object.fromEntries(
+    Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider]),
+  );
+  return Object.entries({ ...archived, ...integrate }).flatMap(([plug, provider]) =>
+    skipIntegration?.includes(plug) ? [] : { consumer, plug, provider },
+  );
 }
 
-const planMember = (
-  ctx: OperationContext,
-  node: RecoverNode,
-  { ports, skipIntegration, images, safety, then }: RecoverRequest,
-  plannedProviders: ReadonlyMap<string, string>,
-  signal: AbortSignal,
-) => {
-  const request = {
-    stack: node.stack,
+function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: RestoreOverrides = {}): RestoreRequest {
+  const { ports, skipIntegration = [], images, safety } = request;
+  const then = getRecoverAftermath(request, node.stack);
+  return {
+    ...earlier,
+    stack: getArchivedName(request, node.stack),
     target: node.target,
     archive: node.archive,
-    integrate: node.integrate,
-    ...(ports?.[node.stack] ? { ports: ports[node.stack] } : {}),
-    ...(skipIntegration ? { skipIntegration } : {}),
+    integrate: { ...earlier.integrate, ...node.integrate },
+    ports: mergePortOverrides(earlier.ports, ports?.[node.stack]),
+    skipIntegration: [...(earlier.skipIntegration ?? []), ...skipIntegration],
     ...(images ? { images } : {}),
     ...(safety ? { safety } : {}),
     ...(then ? { then } : {}),
   };
-  return planTransfer(ctx, request, signal, { plannedProviders, isSourceDead: true });
-};
+}
 
 /** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */
 function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, SyntheticFile>): RestorePlan {

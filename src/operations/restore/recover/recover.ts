@@ -8,6 +8,7 @@ import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { recreateNetworks } from '../../runtime/external-networks.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { getCurrentHold } from '../clone/move.ts';
 import type { RestoreOptions } from '../restore.ts';
@@ -44,6 +45,8 @@ export async function recover(
   };
 
   if (record.endedAtMs === 0) {
+    // They come first, so that no network of a stack takes their subnet.
+    for (const network of plan.networks ?? []) await recreateNetworks(ctx, network.target, [network], options);
     for (const { target } of steps) holdTarget(ctx.deps, id, target);
     const replacing = steps.filter(({ stack }) => record.replacedHolds?.[stack] !== undefined);
     await beginReplacements(ctx, id, replacing, signal);
