@@ -1,4 +1,5 @@
 // Access to files that live on the host and not in git: the overlay and the directories allowed for env files.
+import type { Fault } from '../core/fault.ts';
 
 export interface HostFileStat {
   readonly kind: 'file' | 'directory' | 'other';
@@ -65,4 +66,6 @@ export interface HostFiles extends HostPaths {
   appendInOverlay?(path: string, lines: string): Promise<void>;
   /** Gives access to any path on either host. Null or absent if the node shares the controller's file system. */
   getSides?(): Promise<HostSides | null>;
+  /** For the backup of a Swarm stack: the files of the node that has a mounted path, or why that node is unknown. */
+  forMount?(source: string): HostFiles | Fault;
 }

@@ -6,9 +6,16 @@ import type { DataLocation, DataMover } from './data-mover.ts';
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
   | { readonly kind: 'volume'; readonly name: string }
-  | { readonly kind: 'folder'; readonly path: string; readonly within: string }
+  | ({ readonly kind: 'folder' } & PathSource)
   /** It is read as a folder that holds only this file, and is restored as such a folder. */
-  | { readonly kind: 'file'; readonly path: string; readonly within: string };
+  | ({ readonly kind: 'file' } & PathSource);
+
+interface PathSource {
+  readonly path: string;
+  readonly within: string;
+  /** On Swarm, the mounted path that leads to `path`. It tells which node to read. */
+  readonly mount?: string;
+}
 
 /** The volume or folder that a write creates. It is removed if the write fails. */
 export type PayloadTarget =

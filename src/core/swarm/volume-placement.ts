@@ -1,7 +1,11 @@
 // Decides which node of a Swarm holds the data of a volume. Every node has its own volume of a name, and Swarm creates an
 // empty one wherever a task starts, so the name alone says nothing.
+
+import { SYSTEM_PATHS } from '../archive/coverage.ts';
+import { findHostPathOf } from '../archive/sealed-path.ts';
 import { Fault } from '../fault.ts';
-import { isNetworkFileSystem } from '../storage/location.ts';
+import { isWithin } from '../paths.ts';
+import { cleanPath, isNetworkFileSystem } from '../storage/location.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
 import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
 import { getDataNodeId, toStartedSpec } from './stopped.ts';
@@ -18,8 +22,26 @@ export const listVolumeMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount &
     mount.Type === 'volume' && mount.Source ? [{ ...mount, Source: mount.Source }] : [],
   );
 
+/** Sockets, devices and the like are left out, because every node has its own. */
+export const listBindMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount & { readonly Source: string })[] =>
+  (ContainerSpec?.Mounts ?? []).flatMap((mount) =>
+    mount.Type === 'bind' && mount.Source && !SYSTEM_PATHS.test(mount.Source)
+      ? [{ ...mount, Source: cleanPath(mount.Source) }]
+      : [],
+  );
+
+/** A host folder belongs to one node as a volume does, so its absolute path can stand for a volume's name. */
+export const isHostPath = (name: string): boolean => name.startsWith('/');
+
+/** The same for a host folder and for a restore's copies of it. */
+export const toFolderKey = (path: string): string => findHostPathOf(path) ?? path;
+
+export const describeData = (name: string): string => (isHostPath(name) ? name : `volume ${name}`);
+
 export const mountsVolume = (spec: TaskSpec, name: string): boolean =>
-  listVolumeMounts(spec).some(({ Source }) => Source === name);
+  isHostPath(name)
+    ? listBindMounts(spec).some(({ Source }) => isWithin(Source, name))
+    : listVolumeMounts(spec).some(({ Source }) => Source === name);
 
 interface DriverConfig {
   readonly Name?: string;
@@ -69,7 +91,9 @@ export interface VolumePlacement {
 export const formatNodes = (nodes: readonly SwarmNode[]): string => nodes.map(getHostname).sort().join(', ');
 
 const ambiguous = (volume: string, cause: string, why: string): Fault =>
-  new Fault('VOLUME_AMBIGUOUS', `cannot tell which node holds volume ${volume}: ${why}`, { data: { volume, cause } });
+  new Fault('VOLUME_AMBIGUOUS', `cannot tell which node holds ${describeData(volume)}: ${why}`, {
+    data: { volume, cause },
+  });
 
 /** Returns VOLUME_AMBIGUOUS instead of a guess. */
 export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlacement | Fault {
@@ -87,7 +111,7 @@ export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlaceme
   const known = [...new Set([...running, ...stopped, ...pins.filter((node) => node !== null)])];
   const isPinned = known.length === 1 && !pins.includes(null);
   const mounts = users.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate)).filter((m) => m.Source === name);
-  if (!isPinned && mounts.every((mount) => classifyVolume(mount) === 'shared')) {
+  if (!isPinned && !isHostPath(name) && mounts.every((mount) => classifyVolume(mount) === 'shared')) {
     const hasVolume = ({ ID }: SwarmNode): boolean => (copies.get(ID) ?? 'missing') !== 'missing';
     const hasShare = (node: SwarmNode): boolean =>
       hasVolume(node) && mounts.every((mount) => isDeclaredShare(mount, driverOpts?.get(node.ID) ?? {}));
@@ -110,7 +134,8 @@ export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlaceme
     const why = isUnsatisfied ? 'no node meets its constraints' : 'no constraint pins it to one node';
     return ambiguous(name, 'not-running', `service ${service?.Name} has no running task, and ${why}`);
   }
-  if (isPinned) return { swarmNode, isPinned, isShared: false };
+  // A folder is often a share that every node mounts, so what other nodes have at its path proves nothing.
+  if (isPinned || isHostPath(name)) return { swarmNode, isPinned, isShared: false };
   // Swarm keeps only the last few tasks, so the nodes' own volumes are evidence too.
   const earlier = findNodes(tasks.filter(({ Status }) => Status.State !== 'rejected'));
   const others = swarm.nodes.filter(

@@ -334,7 +334,7 @@ async function writeArchive(
       for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
         note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
       const { bytes } = encodeManifest(
-        swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit) } : manifest,
+        swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, locations) } : manifest,
       );
       return { manifest, bytes };
     };

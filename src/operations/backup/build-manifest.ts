@@ -260,8 +260,10 @@ async function describeDataOrigin(
   // Services replace single files in normal operation, and anonymous volumes go with their containers.
   for (const { identity, source } of captured) {
     if (source.kind !== 'folder' || identity.file !== undefined) continue;
+    const holder = hostFiles.forMount?.(source.mount ?? source.path) ?? hostFiles;
+    if (holder instanceof Fault) continue;
     // A folder that only a helper container can read is still compared by its size.
-    const info = await (await getNodePaths({ hostFiles })).inspect(source.path).catch(() => null);
+    const info = await (await getNodePaths({ hostFiles: holder })).inspect(source.path).catch(() => null);
     if (info?.createdAtMs !== undefined) createdAt.set(toDataKey(identity), new Date(info.createdAtMs).toISOString());
   }
   const restore = findLastRestore(state, stack);

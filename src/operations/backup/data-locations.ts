@@ -135,16 +135,7 @@ export async function validateBackupGlobs(
     place: locate(['volumes'], 'key'),
     stack: stack.name,
   };
-  const hostPathsError: Diagnostic = {
-    severity: 'error',
-    code: 'SWARM_KEY_UNSUPPORTED',
-    summary: '`backup.hostPaths` is not supported on Swarm: only named volumes are backed up',
-    help: 'keep the data in a named volume, or move the path to `backup.volumes.exclude`',
-    place: locate(['hostPaths'], 'key'),
-    stack: stack.name,
-  };
   return [
-    ...(desired.swarm && merged.hostPaths?.length ? [hostPathsError] : []),
     ...(stackBackup?.volumes && hasDumpJobs(appBackup?.value ?? null) ? [fixedVolumesError] : []),
     ...unmatchedGlobs.map((unmatched) =>
       toDiagnostic(unmatched, locate(unmatched.path, unmatched.path[0] === 'exclude' ? 'key' : 'value')),

@@ -6,6 +6,7 @@ import { getHostname } from '../../core/swarm/constraints.ts';
 import { withFileIds } from '../../core/swarm/files.ts';
 import type { ServiceSpec } from '../../core/swarm/objects.ts';
 import { withPlatforms } from '../../core/swarm/platforms.ts';
+import { listBindMounts } from '../../core/swarm/volume-placement.ts';
 import type { OperationContext } from '../context.ts';
 import { createFiles } from '../runtime/swarm/files.ts';
 import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
@@ -21,7 +22,8 @@ export async function placeJob(
 ): Promise<ServiceSpec> {
   const { ContainerSpec, Placement } = spec.TaskTemplate;
   const volumes = (ContainerSpec.Mounts ?? []).flatMap(({ Type, Source }) => (Type === 'volume' && Source) || []);
-  if (volumes.length === 0) return spec;
+  const folders = listBindMounts(spec.TaskTemplate).filter(({ ReadOnly }) => !ReadOnly);
+  if (volumes.length + folders.length === 0) return spec;
   const { volumes: locations } = await locateVolumes(ctx, desired, signal);
   const hostnames = new Map<string, string>();
   for (const volume of volumes) {
@@ -33,6 +35,11 @@ export async function placeJob(
     if (location instanceof Fault) throw location;
     if (!location.isShared) hostnames.set(location.swarmNode.ID, getHostname(location.swarmNode));
   }
+  // A folder may be a share, so it only places a job that nothing else does. A dump must land where the backup reads it.
+  for (const location of Placement?.Constraints?.length ? [] : folders.map(({ Source }) => locations.get(Source)))
+    if (hostnames.size === 0 && location && !(location instanceof Fault))
+      hostnames.set(location.swarmNode.ID, getHostname(location.swarmNode));
+  if (volumes.length + hostnames.size === 0) return spec;
   if (hostnames.size > 1)
     throw new Fault(
       'HOOK_FAILED',

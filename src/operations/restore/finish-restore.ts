@@ -14,6 +14,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { isInOverlay } from './plan/discards.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
+import { listFolderHosts } from './swarm/folder-nodes.ts';
 import { findVolumeNode } from './swarm/restore-context.ts';
 import { releaseUsers } from './switch/data-switch.ts';
 import { recordOverlayFiles } from './switch/restored-files.ts';
@@ -108,17 +109,18 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
 async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   const { state, clock, settings } = ctx.deps;
-  const { payloads } = requireArchiveTools(ctx.deps);
   if (!record.switch) return;
-  const copies = record.switch.targets.map(({ staged }) => staged);
+  const copies = record.switch.targets.map(({ staged }) => ({ copy: staged, host: ctx.deps }));
   const [staging] = GENERATION_FOLDER.exec(plan.folders[0]?.to ?? '') ?? [];
   const inUse = Object.values(record.switch.generation?.folders ?? {});
   if (staging !== undefined && !inUse.some((path) => path.startsWith(staging))) {
     const tree = getTreeDir(settings.stateDir, plan.target);
-    copies.push({ kind: 'folder', path: `${tree}/${staging.slice(0, -1)}`, within: tree });
+    const copy = { kind: 'folder', path: `${tree}/${staging.slice(0, -1)}`, within: tree } as const;
+    copies.push(...listFolderHosts(ctx.deps, plan).map((host) => ({ copy, host })));
   }
-  for (const copy of copies)
+  for (const { copy, host } of copies)
     try {
+      const { payloads } = requireArchiveTools(host);
       await (copy.kind === 'volume' ? payloads.removeVolume(copy.name, signal) : payloads.removePath(copy, signal));
       if (copy.kind === 'volume') state.volume.owners.delete(toVolumeKey(plan.target, copy.name));
     } catch (error) {

@@ -20,6 +20,7 @@ import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { assertStagedDirectory, replayDatabases } from './replay-databases.ts';
+import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 
 export interface BootOptions {
@@ -95,6 +96,7 @@ export async function runFirstBoot(
   const { manifest } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
   const planned = await evaluateForRestore(ctx, name, commit);
   for (const database of manifest.databases ?? []) await assertStagedDirectory(ctx, plan, planned.resolved, database);
+  await createPrivateFolders(deps, plan, planned.resolved.desired);
   const evaluated = await deployForRestore(ctx, planned, 'heal', signal);
   await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note });
   if (plan.restoreJobs.length > 0) {
@@ -118,7 +120,7 @@ export async function runFirstBoot(
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
 export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, signal: AbortSignal): Promise<void> {
   const { deps } = ctx;
-  const { state, files, settings } = deps;
+  const { state, settings } = deps;
   const { payloads } = requireArchiveTools(deps);
   const name = toFirstBootName(plan.target);
   // The generation is stored first, so without it there is nothing to remove.
@@ -129,7 +131,8 @@ export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, 
   else
     for (const volume of (await ctx.observer.observe('known')).observed.volumes)
       if (volume.project === project) await payloads.removeVolume(volume.name, signal);
-  await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
+  for (const { files } of new Set([deps, ...listFolderHosts(deps, plan)]))
+    await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   state.clearStack(name, 'reset');
   state.archive.syntheticCommits.delete(computeSyntheticId(buildBootCommit(plan)));
   state.stack.secretRedirects.delete(name);

@@ -1,12 +1,13 @@
 // Checks that a stack which arrives on another node overwrites nothing there.
 import type { DesiredVolume } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
-import { describeLocation } from '../../ports/data-mover.ts';
+import { describeLocation, getLocationName } from '../../ports/data-mover.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { findLocalData } from '../overlay/local-data.ts';
 import { locateLivePath } from './plan/archived-paths.ts';
+import { getFolderHost } from './swarm/folder-nodes.ts';
 
 /** Describes a volume on the target's node that the arriving stack would take for its own, or returns null. */
 export async function findTakenVolume(
@@ -45,7 +46,10 @@ export async function findTakenData(
     }
   }
   for (const location of locations) {
-    const contents = await payloads.findContents(location, signal);
+    const contents = await getFolderHost(deps, plan, getLocationName(location)).payloads?.findContents(
+      location,
+      signal,
+    );
     if (contents !== 'missing' && contents !== 'empty')
       return `${describeLocation(location)} already holds data on node ${node.name}: move it away first`;
   }

@@ -32,6 +32,7 @@ import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { restoreSecrets } from './restore-secrets.ts';
 import { rollBack } from './roll-back.ts';
 import { removeStagedData, stageData } from './stage-data.ts';
+import { createPrivateFolders } from './swarm/folder-nodes.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
 import { isUpgrade, runUpgrade } from './upgrade/run-upgrade.ts';
@@ -193,6 +194,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     await releaseProviders(journal, commit, signal);
     const evaluated = await evaluateForRestore(journal.ctx, target, commit);
     await assertRestoredPins(journal.ctx, journal.plan, evaluated.resolved.desired, signal);
+    await createPrivateFolders(journal.ctx.deps, journal.plan, evaluated.resolved.desired);
     const applied = store.applied(target);
     // An earlier restore of the same archive leaves the same applied state, but the switch has removed its containers.
     const isDeployed =

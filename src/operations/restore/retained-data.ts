@@ -14,7 +14,7 @@ import type { State } from '../../state/state.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { hasEnded, isTaskContainer, listVolumeUsers, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
+import { hasEnded, isTaskContainer, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
 import { getRetainedDir, getStacksDir } from '../stack-paths.ts';
 
 /** How long the data that a restore replaced is kept. */
@@ -105,7 +105,7 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
   const remove = async (retained: RetainedData): Promise<void> => {
     if (mayBeInUse(ctx, retained)) return;
     const holder = retained.node === undefined ? null : ctx.forNode(retained.node);
-    const candidates = holder ? await listVolumeUsers(holder, [retained.name]) : containers;
+    const candidates = holder ? (await holder.deps.engine.observe({ inspect: 'known' })).containers : containers;
     const users = candidates.filter((container) =>
       container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
     );
@@ -114,9 +114,9 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
       holder ? !isTaskContainer(user) || !hasEnded(user) : !user.oneOff || user.state === 'running';
     if (users.some(isUser)) return;
     if (!holder) for (const user of users) await runtime.remove(user.id, signal);
-    if (holder) await removeNodeVolume(holder, retained.name, signal);
-    else if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
-    else await removeDataFolder(ctx.deps, retained.name, signal);
+    if (retained.kind !== 'volume') await removeDataFolder((holder ?? ctx).deps, retained.name, signal);
+    else if (holder) await removeNodeVolume(holder, retained.name, signal);
+    else await payloads.removeVolume(retained.name, signal);
     state.volume.owners.delete(toVolumeKey(retained.stack, retained.name));
     state.volume.retained.delete(toVolumeKey(retained.stack, retained.name));
     removed.push(retained.name);

@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Payloads } from '../../ports/payloads.ts';
+import type { Parameters } from '../../server/api/parameters.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
@@ -13,6 +14,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
 import { removeEscapingLinks, stagePath } from './stage-paths.ts';
+import { getFolderHost, listFolderHosts } from './swarm/folder-nodes.ts';
 
 export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { settings } = journal.ctx.deps;
@@ -24,10 +26,10 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
     return found;
   };
-  const write: Payloads['write'] = (open, into, options) => {
+  const write = (host: Payloads, ...[open, into, options]: Parameters<Payloads['write']>) => {
     const label = into.kind === 'volume' ? `volume ${into.name}` : `folder ${basename(into.path)}`;
     return journal.withProgress((report) =>
-      payloads.write(open, into, {
+      host.write(open, into, {
         ...options,
         onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, options.expected.plainBytes),
       }),
@@ -56,7 +58,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     else {
       const expected = findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload);
       const open = () => archives.store.readBlob(expected.blob.digest, signal);
-      const { notRestored } = await write(open, volume, {
+      const { notRestored } = await write(payloads, open, volume, {
         signal,
         expected,
         assertOwnership: assertLeasesHeld,
@@ -66,21 +68,24 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     markStaged(staged.name, 'volume');
   }
   const tree = getTreeDir(settings.stateDir, target);
-  await protectSealed(journal.ctx.deps, journal.plan.made);
+  for (const host of new Set([journal.ctx.deps, ...listFolderHosts(journal.ctx.deps, journal.plan)]))
+    await protectSealed(host, journal.plan.made);
   // A folder comes before the folders inside it, which staging it would remove.
   for (const folder of journal.plan.folders.toSorted((a, b) => a.to.length - b.to.length)) {
     const path = `${tree}/${folder.to}`;
     if (isStaged(path)) continue;
     assertNotLive(journal, folder.to);
     const expected = findPayload(folder.kind ?? 'bind', folder.payload);
+    const host = getFolderHost(journal.ctx.deps, journal.plan, folder.path);
     const extract = (staging: string) =>
       write(
+        requireArchiveTools(host).payloads,
         () => archives.store.readBlob(expected.blob.digest, signal),
         { kind: 'folder', path: staging, within: tree },
         { signal, expected, assertOwnership: assertLeasesHeld },
       );
     await stagePath(journal, folder, expected, extract, signal);
-    if (!folder.isFile) await restoreSealedIn(journal.ctx.deps, journal.plan.made, folder.path, path);
+    if (!folder.isFile) await restoreSealedIn(host, journal.plan.made, folder.path, path);
     markStaged(path, folder.isFile ? 'file' : 'folder');
   }
   await removeEscapingLinks(journal, signal);
@@ -109,7 +114,7 @@ export async function removeStagedData(journal: RestoreJournal, signal: AbortSig
   for (const { name } of journal.plan.volumes) await removeStagedVolume(journal, name, signal);
   for (const { to } of journal.plan.folders) {
     assertNotLive(journal, to);
-    await removeDataFolder(journal.ctx.deps, `${tree}/${to}`, signal);
+    await removeDataFolder(getFolderHost(journal.ctx.deps, journal.plan, to), `${tree}/${to}`, signal);
   }
   journal.save({ staged: [] });
 }

@@ -11,6 +11,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { locateLivePath } from './plan/archived-paths.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
+import { getFolderHost } from './swarm/folder-nodes.ts';
 
 /** The folder that a single file is extracted into, before it is moved to `to`. */
 const toFileStaging = (to: string): string => join(dirname(to), '.windlass-staged-file');
@@ -23,7 +24,7 @@ export async function stagePath(
   write: (path: string) => Promise<unknown>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { deps } = journal.ctx;
+  const deps = getFolderHost(journal.ctx.deps, journal.plan, folder.path);
   const { payloads } = requireArchiveTools(deps);
   const within = getTreeDir(deps.settings.stateDir, journal.plan.target);
   const path = `${within}/${folder.to}`;
@@ -64,10 +65,10 @@ const findTarget = (deps: Dependencies, path: string): Promise<string | null> =>
  */
 export async function removeEscapingLinks(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;
-  const { deps } = ctx;
   const folders = plan.folders.filter(({ inner }) => inner);
-  const within = getTreeDir(deps.settings.stateDir, plan.target);
+  const within = getTreeDir(ctx.deps.settings.stateDir, plan.target);
   for (const folder of folders) {
+    const deps = getFolderHost(ctx.deps, plan, folder.path);
     const staged = await resolveRealPath(deps, `${within}/${folder.to}`);
     const live = plan.target === plan.stack ? (await locateLivePath(deps, plan, folder)).path : null;
     for (const inside of Object.values(folder.inner ?? {})) {

@@ -78,8 +78,9 @@ export interface StagedFolder {
   readonly inner?: Readonly<Record<string, string>>;
 }
 
-/** The node that gets a volume of a Swarm stack. */
+/** The node that gets a volume or host folder of a Swarm stack. */
 export interface VolumeNode {
+  /** For a host folder, its absolute path. */
   readonly key: string;
   /** The names that the live volume may have. */
   readonly names: readonly string[];

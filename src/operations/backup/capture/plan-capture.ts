@@ -1,6 +1,7 @@
 // Decides for everything that a stack mounts whether a backup reads it. It stops nothing and reads no data.
 
 import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
+import { findHostPathOf } from '../../../core/archive/sealed-path.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { type DumpJobPlan, isReplaceable, planDumpJobs } from '../../../core/databases/dump-jobs.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -57,7 +58,10 @@ export async function planCapture(
   const containers = desired.swarm ? [] : await observeProjectContainers(ctx, desired.project);
   // On Swarm, the files and folders of the repository become configs and secrets, so no node has such a path.
   const isSwarmFile = ({ kind, source }: LiveMount): boolean =>
-    desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
+    desired.swarm !== undefined &&
+    kind === 'bind' &&
+    isWithin(source, getStacksDir(ctx.deps.settings.stateDir)) &&
+    findHostPathOf(source) === null;
   const mounts = listLiveMounts(model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (settings.volumes ?? (await resolveBackupSettings(ctx, subject.stack)).volumes)?.exclude ?? [];
   const skipsMissing =

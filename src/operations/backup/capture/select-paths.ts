@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { basename, dirname, join, relative } from 'node:path';
 import { SYSTEM_PATHS, type Verdict } from '../../../core/archive/coverage.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import {
   type BackupDataSource,
@@ -55,13 +56,19 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
   // Sorting puts a folder before the mounts inside it, which its payload holds too.
   for (const hostPath of hostPaths.toSorted()) {
     const mounted = describePath(input, hostPath, binds);
+    const hostFiles = input.deps.hostFiles.forMount?.(hostPath) ?? input.deps.hostFiles;
+    if (hostFiles instanceof Fault) {
+      locations.set(hostPath, { ...pick(mounted), ...classifyUnlocated(input, mounted, hostFiles) });
+      continue;
+    }
+    const onNode = { ...input, deps: { ...input.deps, hostFiles } };
     const [outerPath, outer] = [...locations].find(([path, { capture }]) => capture && isWithin(hostPath, path)) ?? [];
     if (outerPath === undefined || !outer?.capture) {
-      locations.set(hostPath, await selectPath(input, mounted));
+      locations.set(hostPath, await selectPath(onNode, mounted));
       continue;
     }
     const inside = relative(outerPath, hostPath);
-    const inner = await classifyInner(input, mounted, outerPath);
+    const inner = await classifyInner(onNode, mounted, outerPath);
     const prefix = escapeTarGlob(inside);
     const isExcluded = inner.verdict?.status === 'excluded';
     const exclude = isExcluded
@@ -103,6 +110,21 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
   return { type: 'host-path', hostPath, path: hostPath, location: { kind: 'host', name: hostPath }, mounts };
 }
 
+const isListedPath = ({ settings }: CaptureInput, path: string): boolean =>
+  (settings.hostPaths ?? []).some((listed) => isWithin(path, cleanPath(listed)));
+
+/** Decides about a path of a Swarm stack that is not on exactly one configured node. */
+function classifyUnlocated(input: CaptureInput, { hostPath, location }: MountedPath, fault: Fault): Decision {
+  if (SYSTEM_PATHS.test(hostPath)) return { verdict: null };
+  if (matchesAnyGlob(input.optOuts, location))
+    return { verdict: excluded('excluded', `${location.kind} ${location.name} is excluded`) };
+  // An outage must fail the backup, or partial archives would displace the complete ones.
+  const isOutage = fault.code === 'ENGINE_UNREACHABLE' || fault.data['cause'] === 'not-running';
+  if (isOutage && isListedPath(input, location.name)) throw fault;
+  const inclusion = `keep its services on one of the \`nodes\` in windlass.yaml and list it in \`backup.hostPaths\``;
+  return leaveUncovered(location, 'node-unknown', fault.message, inclusion);
+}
+
 /** The folder's payload holds a link in place of the data that the link leads to. */
 async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Decision> {
   const { deps } = input;
@@ -136,7 +158,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
     ...pick(mounted),
     ...leaveUncovered(location, reason, detail, inclusion),
   });
-  const isListed = (settings.hostPaths ?? []).some((listed) => isWithin(hostPath, cleanPath(listed)));
+  const isListed = isListedPath(input, hostPath);
   if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
   const isRead = !isOnHost || (isListed && !matchesAnyGlob(input.optOuts, location));
   const stat = isRead ? await (await getNodePaths(deps)).stat(hostPath) : await tryStat(input, hostPath);
@@ -155,9 +177,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
     return skip(excluded('excluded', `${location.kind} ${location.name} is excluded`));
   if (isOnHost && !isListed) {
     const detail = `${hostPath}, mounted by ${listServices(mounts).join(', ')}, is outside the project`;
-    const inclusion = subject.resolved.desired.swarm
-      ? 'keep the data in a named volume, because host paths are not backed up on Swarm'
-      : `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml`;
+    const inclusion = `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml`;
     return leaveOut('not-included', detail, inclusion);
   }
   if (path === '')
@@ -192,7 +212,11 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
         ...(isFile ? { file: basename(real) } : {}),
         ...((await isDeclared(input, mounted)) && name === path ? {} : { undeclared: true }),
       },
-      source: { kind: isFile ? 'file' : 'folder', ...locateSource(input, mounted, real, name) },
+      source: {
+        kind: isFile ? 'file' : 'folder',
+        ...locateSource(input, mounted, real, name),
+        ...(subject.resolved.desired.swarm && { mount: hostPath }),
+      },
       exclude: isFile ? [] : listExcludedPaths(settings, location),
       services: isUnchanged ? [] : listWriters(overlapping),
     },

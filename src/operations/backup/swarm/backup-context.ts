@@ -1,9 +1,18 @@
-// Gives the backup of a Swarm stack access to its volumes, on whichever nodes they are.
+// Gives the backup of a Swarm stack access to its volumes and host folders, on whichever nodes they are.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { getHostname, listConstraints } from '../../../core/swarm/constraints.ts';
-import { classifyVolume, formatNodes, listVolumeMounts, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import {
+  classifyVolume,
+  describeData,
+  formatNodes,
+  isHostPath,
+  listVolumeMounts,
+  mountsVolume,
+  toFolderKey,
+} from '../../../core/swarm/volume-placement.ts';
+import type { HostFiles } from '../../../ports/host-files.ts';
 import type { PayloadSource, Payloads } from '../../../ports/payloads.ts';
 import type { OperationContext } from '../../context.ts';
 import {
@@ -12,7 +21,7 @@ import {
   locateVolumes,
   type VolumeLocation,
 } from '../../runtime/swarm/locate-volumes.ts';
-import { createHostPathFault, routePayloads } from './routed-payloads.ts';
+import { getRouteName, routePayloads } from './routed-payloads.ts';
 
 export interface SwarmBackup {
   /** Its payloads throw the reason why a volume cannot be reached, when that volume is first used. */
@@ -25,21 +34,15 @@ export interface SwarmBackup {
   assertUnmoved(sources: readonly PayloadSource[]): Promise<void>;
   /** Returns the host name of the node on which a captured volume is read. */
   findHostname(volume: string): string;
-  describe(commit: string): NonNullable<Manifest['swarm']>;
+  describe(commit: string, sources: readonly PayloadSource[]): NonNullable<Manifest['swarm']>;
 }
 
 function requireLocation({ volumes }: LocatedVolumes, name: string): VolumeLocation & { holder: OperationContext } {
-  const location = volumes.get(name) ?? new Fault('PAYLOAD_MISSING', `no service mounts volume ${name}`);
+  const location = volumes.get(name) ?? new Fault('PAYLOAD_MISSING', `no service mounts ${describeData(name)}`);
   if (location instanceof Fault) throw location;
   if (location.holder instanceof Fault) throw location.holder;
   return { ...location, holder: location.holder };
 }
-
-const listNames = (sources: readonly PayloadSource[]): readonly string[] =>
-  sources.map((source) => {
-    if (source.kind !== 'volume') throw createHostPathFault(source.path);
-    return source.name;
-  });
 
 export async function openSwarmBackup(
   ctx: OperationContext,
@@ -57,20 +60,33 @@ export async function openSwarmBackup(
       : routed.inspectVolume(name, signal);
   const answering = [...located.engines.contexts.values()];
   const { engine } = (answering.find(({ node }) => node.name === ctx.node.name) ?? answering[0] ?? ctx).deps;
+  const forMount = (source: string): HostFiles | Fault => {
+    const location = located.volumes.get(source) ?? new Fault('PAYLOAD_MISSING', `no service mounts ${source}`);
+    const holder = location instanceof Fault ? location : location.holder;
+    return holder instanceof Fault ? holder : holder.deps.hostFiles;
+  };
+  const hostFiles = new Proxy(ctx.deps.hostFiles, {
+    get(target, name) {
+      const value = name === 'forMount' ? forMount : Reflect.get(target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
   return {
     engine,
-    ctx: ctx.withPorts({ payloads: { ...routed, inspectVolume } }),
+    ctx: ctx.withPorts({ payloads: { ...routed, inspectVolume }, hostFiles }),
     async checkSources(sources, isSafety, note) {
-      for (const name of listNames(sources)) {
+      for (const name of sources.map(getRouteName)) {
         const { swarmNode, isShared } = requireLocation(located, name);
         const hostname = getHostname(swarmNode);
         const { copies } = await inspectCopies(located.engines, name, signal);
         if (copies.get(swarmNode.ID) === 'missing')
-          throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist on Swarm node ${hostname}`);
-        note(`volume ${name} is on Swarm node ${hostname}`);
+          throw new Fault('PAYLOAD_MISSING', `${describeData(name)} does not exist on Swarm node ${hostname}`);
+        note(`${describeData(name)} is on Swarm node ${hostname}`);
         const others = located.swarm.nodes.filter((node) => node !== swarmNode && copies.get(node.ID) === 'filled');
         if (isShared || others.length === 0) continue;
-        const found = `volume ${name} also holds data on ${formatNodes(others)}`;
+        // The nodes may all mount one share there.
+        if (isHostPath(name) && copies.get(swarmNode.ID) !== 'empty') continue;
+        const found = `${describeData(name)} also holds data on ${formatNodes(others)}`;
         if (isSafety || copies.get(swarmNode.ID) !== 'empty') note(`warning: ${found}, which is not backed up`);
         else
           throw new Fault('VOLUME_AMBIGUOUS', `${found}, and is empty on ${hostname}, where its service runs`, {
@@ -79,7 +95,7 @@ export async function openSwarmBackup(
       }
     },
     async assertUnmoved(sources) {
-      const movable = listNames(sources).filter((name) => {
+      const movable = sources.map(getRouteName).filter((name) => {
         const { isPinned, isShared } = requireLocation(located, name);
         return !isPinned && !isShared;
       });
@@ -94,7 +110,7 @@ export async function openSwarmBackup(
         if (tasks.some((task) => users.has(task.ServiceID) && !known.has(task.ID) && (task.NodeID || ID) !== ID))
           throw new Fault(
             'VOLUME_AMBIGUOUS',
-            `a task that uses volume ${name} moved to another node during the backup`,
+            `a task that uses ${describeData(name)} moved to another node during the backup`,
             {
               data: { volume: name, cause: 'left-behind' },
             },
@@ -102,9 +118,11 @@ export async function openSwarmBackup(
       }
     },
     findHostname: (name) => getHostname(requireLocation(located, name).swarmNode),
-    describe(commit) {
+    describe(commit, sources) {
+      const paths = sources.map(getRouteName).filter(isHostPath);
+      const data = [...desired.volumes, ...paths.map((name) => ({ key: toFolderKey(name), name }))];
       const overridden = ctx.deps.source.variant?.(commit)?.constraints ?? {};
-      const nodes = desired.volumes.flatMap(({ key, name }) => {
+      const nodes = data.flatMap(({ key, name }) => {
         const location = located.volumes.get(name);
         return location && !(location instanceof Fault) ? [[key, getHostname(location.swarmNode)] as const] : [];
       });
@@ -112,7 +130,7 @@ export async function openSwarmBackup(
         nodes: Object.fromEntries(nodes),
         services: services.map(({ key, spec }) => ({
           name: key,
-          volumes: desired.volumes.filter(({ name }) => mountsVolume(spec.TaskTemplate, name)).map(({ key }) => key),
+          volumes: data.filter(({ name }) => mountsVolume(spec.TaskTemplate, name)).map(({ key }) => key),
           constraints: Object.hasOwn(overridden, key) ? null : [...listConstraints(spec)],
         })),
       };

@@ -1,8 +1,6 @@
-// Sends each call about a volume to the node that holds it, so that backups and restores need not know about the cluster.
-import { Fault } from '../../../core/fault.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
-import type { NewVolume, Payloads } from '../../../ports/payloads.ts';
+import type { NewVolume, PayloadSource, Payloads } from '../../../ports/payloads.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { removeNodeVolume } from '../../runtime/swarm/data/cluster-volumes.ts';
@@ -10,14 +8,9 @@ import { removeNodeVolume } from '../../runtime/swarm/data/cluster-volumes.ts';
 /** Throws if the volume has no known node. No call falls back to the manager, whose volume of that name is another one. */
 export type FindHolder = (volume: string) => OperationContext;
 
-export const createHostPathFault = (path: string): Fault =>
-  new Fault(
-    'PAYLOAD_NO_WAY',
-    `cannot archive or restore ${path}: only the named volumes of a Swarm stack are supported`,
-    {
-      data: { path, cure: 'keep the data in a named volume, or add the path to `backup.volumes.exclude`' },
-    },
-  );
+/** The name under which a location's node is known. */
+export const getRouteName = (location: PayloadSource): string =>
+  location.kind === 'volume' ? location.name : (location.mount ?? location.path);
 
 /** Labels a volume as Swarm would. With Compose's labels, a Compose project of that name would take it for its own. */
 function toSwarmVolume(volume: NewVolume): NewVolume {
@@ -31,11 +24,9 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
   const getPayloads = ({ deps }: OperationContext): Payloads => requireArchiveTools(deps).payloads;
   const forVolume = (name: string): Payloads => getPayloads(findHolder(name));
   function forLocation(location: DataLocation, other: DataLocation = location): Payloads {
-    if (location.kind !== 'volume') throw createHostPathFault(location.path);
-    if (other.kind !== 'volume') throw createHostPathFault(other.path);
-    if (findHolder(location.name) !== findHolder(other.name))
-      throw new Error(`volumes ${location.name} and ${other.name} are on different nodes`);
-    return forVolume(location.name);
+    const [name, otherName] = [getRouteName(location), getRouteName(other)];
+    if (findHolder(name) !== findHolder(otherName)) throw new Error(`${name} and ${otherName} are on different nodes`);
+    return forVolume(name);
   }
   const nodes = [...new Set(holders)].map(getPayloads);
   return {
@@ -44,9 +35,7 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     fingerprint: async (source, options) => (await forLocation(source).fingerprint?.(source, options)) ?? null,
     measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
     findReadObstacle: async (source, options) =>
-      source.kind === 'volume'
-        ? ((await forVolume(source.name).findReadObstacle?.(source, options)) ?? null)
-        : createHostPathFault(source.path).message,
+      (await forLocation(source).findReadObstacle?.(source, options)) ?? null,
     measureData: async (location, signal) => forLocation(location).measureData(location, signal),
     write: async (open, target, options) =>
       forLocation(target).write(open, target.kind === 'volume' ? toSwarmVolume(target) : target, options),

@@ -1,7 +1,9 @@
 // Turns read-only bind mounts of repository paths into configs and secrets, because the nodes have no checkout.
 
 import { posix } from 'node:path';
+import { findHostPathOf } from '../../../core/archive/sealed-path.ts';
 import type { ComposeMount, ServiceMount } from '../../../core/compose/project.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
@@ -45,7 +47,10 @@ export async function convertBind(context: BindContext, volume: ServiceMount): P
   const { resolution } = context;
   const { tracked, treeDir } = resolution;
   const written = pathWithin(treeDir, volume.source);
-  if (written === null) return { files: [], volumes: [volume] };
+  // A restore has put its copy of a host folder on the node.
+  const original = findHostPathOf(volume.source);
+  const isRestored = original !== null && resolution.variant.private?.paths?.some((path) => isWithin(original, path));
+  if (written === null || isRestored) return { files: [], volumes: [volume] };
 
   const target = posix.resolve('/', volume.target);
   const shown = written || 'the repository';

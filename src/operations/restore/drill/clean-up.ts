@@ -16,7 +16,10 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
+import { getStacksDir } from '../../stack-paths.ts';
 import { toFirstBootName } from '../first-boot.ts';
+import { removeDataFolder } from '../retained-data.ts';
+import { listFolderHosts } from '../swarm/folder-nodes.ts';
 import { toDrillLease, withDrillLease } from './drill-lease.ts';
 
 const listActiveDrills = (state: State, node: string): readonly ActiveDrillRecord[] =>
@@ -78,6 +81,10 @@ export async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal):
       await runtime.remove({ project: getProjectName(name) }, signal);
     }
     for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
+    for (const plan of plans.filter(({ volumeNodes }) => volumeNodes))
+      for (const host of listFolderHosts(ctx.deps, plan))
+        for (const name of [plan.target, toFirstBootName(plan.target)])
+          await removeDataFolder(host, `${getStacksDir(host.settings.stateDir)}/${name}`, signal);
     for (const name of names) await removeScratchStack(ctx, name, signal);
     for (const volume of volumes) await requireArchiveTools(ctx.deps).payloads.removeVolume(volume, signal);
     deleteRestoreRecords(state, record);

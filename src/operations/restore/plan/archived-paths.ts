@@ -18,6 +18,7 @@ import { followTrackedLinks, type ResolvedStack } from '../../mounted-files/stac
 import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getTreeDir } from '../../stack-paths.ts';
+import { getFolderHost } from '../swarm/folder-nodes.ts';
 
 /** Older manifests allow a `file` payload without a `file` field, which no version wrote or restored. */
 export const isPathPayload = ({ kind, file }: PayloadRecord): boolean =>
@@ -97,10 +98,12 @@ export const listStagedMounts = (folders: readonly StagedFolder[]): Record<strin
  * PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow.
  */
 export async function locateLivePath(
-  deps: Dependencies,
-  { target, made, overlayPaths = [] }: Pick<RestorePlan, 'target' | 'made' | 'overlayPaths'>,
+  parent: Dependencies,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'overlayPaths' | 'volumeNodes'>,
   folder: StagedFolder,
 ): Promise<Exclude<DataLocation, { kind: 'volume' }> & { readonly isOnHost: boolean }> {
+  const { target, made, overlayPaths = [] } = plan;
+  const deps = getFolderHost(parent, plan, folder.path);
   const kind = folder.isFile ? 'file' : 'folder';
   const tree = getTreeDir(deps.settings.stateDir, target);
   const isShared = folder.kind === 'host' && !made.private?.paths?.includes(folder.payload);

@@ -3,6 +3,7 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
+import { toFolderKey } from '../../../core/swarm/volume-placement.ts';
 import type { Disk } from '../../../ports/payloads.ts';
 import type { VolumeNode } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
@@ -38,7 +39,7 @@ export const listStagedData = (
     .map((payload) => ({
       isFolder: isPathPayload(payload),
       bytes: getRestoredBytes(payload),
-      node: volumeNodes.find(({ key }) => key === payload.name)?.node,
+      node: volumeNodes.find(({ key }) => key === toFolderKey(payload.name))?.node,
     }));
 
 /** `ctx` is that of the disk's node. A disk that this process cannot see gives no need. */

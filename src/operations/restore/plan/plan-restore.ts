@@ -10,6 +10,7 @@ import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import type { OwnerLimit } from '../../../ports/payloads.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
@@ -24,7 +25,13 @@ import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { selectVaultValues } from '../rotated-secrets.ts';
-import { assertRestoredPins, assertStoppableUsers, openRestoreContext } from '../swarm/restore-context.ts';
+import { listFolderHosts } from '../swarm/folder-nodes.ts';
+import {
+  assertRestoredPins,
+  assertStoppableUsers,
+  findMissingBindSource,
+  openRestoreContext,
+} from '../swarm/restore-context.ts';
 import { planRestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, planVaultWrites, previewVault } from '../vault-values.ts';
 import { isPathPayload } from './archived-paths.ts';
@@ -107,7 +114,7 @@ export async function planRestore(
       },
     );
   }
-  await assertStageable(nodeCtx, manifest, target, signal);
+  await assertStageable(nodeCtx, manifest, placed, signal);
   // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
   const isMinted = request.secrets === 'mint';
   const values = isMinted ? [] : await selectVaultValues(deps, manifest, request, signal);
@@ -139,7 +146,7 @@ export async function planRestore(
 
   const applied = store.applied(target);
   rediscoverGeneration(state, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
-  const staged = await allocateStaging(ctx, manifest, target, synthetic.private, signal);
+  const staged = await allocateStaging(ctx, manifest, placed, synthetic.private, signal);
   const generation = toGeneration({ ...staged, volumes: staged.volumes.filter(({ live }) => live === undefined) });
   const planSource = new ArchiveSource(deps, archives.store);
   const commit = planSource.addPlannedCommit(
@@ -215,6 +222,8 @@ export async function planRestore(
     };
   const { desired, unminted } = evaluated.resolved;
   await assertRestoredPins(ctx, placed, desired, signal);
+  const unmountable = await findMissingBindSource(ctx, placed, desired);
+  if (unmountable !== null) return { kind: 'wait', why: unmountable };
   if (unminted.length > 0) await vault?.check();
   rejectAmbiguousPorts(request.ports, (service, port) => {
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
@@ -305,16 +314,20 @@ export async function planRestore(
 async function assertStageable(
   { deps }: OperationContext,
   manifest: Manifest,
-  target: string,
+  placed: Pick<RestorePlan, 'target' | 'volumeNodes'>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { archives, payloads } = requireArchiveTools(deps);
+  const { target } = placed;
+  const { archives } = requireArchiveTools(deps);
   const hasFolders = manifest.payloads.some(isPathPayload);
   const within = getTreeDir(deps.settings.stateDir, target);
   const staging = { kind: 'file', path: `${within}/.generation`, within } as const;
-  const obstacle = hasFolders && (await payloads.findWriteObstacle?.(staging, signal));
-  if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
-  const owner = (hasFolders && (await payloads.findOwnerLimit?.(signal))) || null;
+  let owner: OwnerLimit | null = null;
+  for (const { payloads } of hasFolders ? listFolderHosts(deps, placed) : []) {
+    const obstacle = await payloads?.findWriteObstacle?.(staging, signal);
+    if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
+    owner ??= (await payloads?.findOwnerLimit?.(signal)) ?? null;
+  }
   await assertRestorableEntries(archives, archives.store, manifest, owner, signal);
 }
 

@@ -12,11 +12,13 @@ import {
   generationVolume,
   toRetainedVolumeName,
 } from '../../../state/data-generations.ts';
-import type { RestoreOverrides, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
+import type { RestoreOverrides, RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
+import { listFolderHosts } from '../swarm/folder-nodes.ts';
 import {
   findFolderPayload,
   isPathPayload,
@@ -41,15 +43,23 @@ export const toGeneration = ({ volumes, folders }: Staging): Generation => ({
 export async function allocateStaging(
   ctx: OperationContext,
   manifest: Manifest,
-  target: string,
+  placed: Pick<RestorePlan, 'target' | 'volumeNodes'>,
   privateData: PrivateData | undefined,
   signal: AbortSignal,
 ): Promise<Staging> {
+  const { target } = placed;
   const archived = listVolumesToCreate(manifest);
   const anonymous = manifest.payloads.flatMap(({ name, anonymous: mount }) => (mount ? { name, mount } : []));
   const paths = manifest.payloads.filter(isPathPayload);
   const keys = [...archived.map(({ key }) => key), ...anonymous.map(({ mount }) => toAnonymousKey(mount))];
-  const number = await findUnusedGeneration(ctx, target, keys, paths.map(toTreePath), signal);
+  const number = await findUnusedGeneration(
+    ctx,
+    target,
+    keys,
+    paths.map(toTreePath),
+    signal,
+    listFolderHosts(ctx.deps, placed),
+  );
   const volumes = archived.map((volume): StagedVolume => {
     const { key, payload, external } = volume;
     const isOriginal = keepsVolumeName(manifest.stack, target, volume, privateData);
@@ -98,15 +108,19 @@ export async function findUnusedGeneration(
   keys: readonly string[],
   paths: readonly string[],
   signal: AbortSignal,
+  hosts: readonly Dependencies[] = [deps],
 ): Promise<number> {
-  const { files, settings, state } = deps;
+  const { settings, state } = deps;
   const { payloads } = requireArchiveTools(deps);
   const tree = getTreeDir(settings.stateDir, target);
   for (let number = findNewestGeneration(state, target) + 1; ; number++) {
     // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
-    const existing = await Promise.all(paths.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
+    const folders = [
+      ...paths.map((path) => `${tree}/${generationFolder(number, path)}`),
+      `${getRetainedDir(settings.stateDir, target)}/generation-${number}`,
+    ];
+    const existing = await Promise.all(hosts.flatMap(({ files }) => folders.map((folder) => files.exists(folder))));
     if (existing.includes(true)) continue;
-    if (await files.exists(`${getRetainedDir(settings.stateDir, target)}/generation-${number}`)) continue;
     const found = await Promise.all(
       keys
         .map((key) => generationVolume(target, key, number))

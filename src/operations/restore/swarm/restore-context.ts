@@ -1,15 +1,26 @@
 // Connects the restore of a Swarm stack with the nodes in its plan, and keeps every task off the data during the switch.
 
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { RuntimeKind } from '../../../core/state/placement.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { findPinnedNode } from '../../../core/swarm/constraints.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../../core/swarm/objects.ts';
 import { getServiceKey, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import { toStoppedSpec } from '../../../core/swarm/stopped.ts';
-import { listDeclaredConstraints, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import {
+  describeData,
+  isHostPath,
+  listBindMounts,
+  listDeclaredConstraints,
+  listVolumeMounts,
+  mountsVolume,
+  toFolderKey,
+} from '../../../core/swarm/volume-placement.ts';
 import type { RestorePlan, VolumeNode } from '../../../state/records/restore-plan.ts';
+import { isController } from '../../backup/other-users.ts';
 import { routePayloads } from '../../backup/swarm/routed-payloads.ts';
 import type { OperationContext } from '../../context.ts';
 import {
@@ -21,6 +32,7 @@ import {
 import { keepServicesOnNode } from '../../runtime/swarm/data/keep-on-node.ts';
 import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
 import { assertNoTaskData } from '../../runtime/swarm/data/task-storage.ts';
+import { findFolderNode } from './folder-nodes.ts';
 
 type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
 
@@ -28,6 +40,7 @@ export const getPlannedRuntime = ({ volumeNodes }: Placed): RuntimeKind => (volu
 
 /** The staged and the retained copies of a volume are on its node too. */
 export function findVolumeNode({ target, volumeNodes = [] }: Placed, name: string): VolumeNode | undefined {
+  if (isHostPath(name)) return findFolderNode({ volumeNodes }, name);
   const isCopy = (key: string): boolean => {
     const prefix = `${getProjectName(target)}_${key}`;
     return name.startsWith(prefix) && /^(_before)?_g\d+$/.test(name.slice(prefix.length));
@@ -41,7 +54,8 @@ export function openRestoreContext(parent: OperationContext, plan: Placed): Oper
   if (!plan.volumeNodes) return ctx;
   const findHolder = (name: string): OperationContext => {
     const found = findVolumeNode(plan, name);
-    if (!found) throw new Fault('PLAN_STALE', `the plan names no node for volume ${name}`, { data: { volume: name } });
+    if (!found)
+      throw new Fault('PLAN_STALE', `the plan names no node for ${describeData(name)}`, { data: { volume: name } });
     return ctx.unrouted.forNode(found.node);
   };
   const holders = plan.volumeNodes.map(({ node }) => ctx.unrouted.forNode(node));
@@ -55,14 +69,18 @@ export function openRestoreContext(parent: OperationContext, plan: Placed): Oper
 export async function assertPlannedNodes(ctx: OperationContext, plan: Placed, signal: AbortSignal): Promise<void> {
   for (const { key, node, swarmNodeId } of plan.volumeNodes ?? [])
     if ((await ctx.forNode(node).deps.swarm.readNodeId(signal)) !== swarmNodeId)
-      throw new Fault('PLAN_STALE', `node ${node} is no longer the Swarm node that volume ${key} was planned for`, {
-        data: { node },
-      });
+      throw new Fault(
+        'PLAN_STALE',
+        `node ${node} is no longer the Swarm node that ${describeData(key)} was planned for`,
+        {
+          data: { node },
+        },
+      );
 }
 
 function assertPinned(swarm: ObservedSwarm, spec: ServiceSpec, { key, node, swarmNodeId }: VolumeNode): void {
   if (findPinnedNode(swarm.nodes, listDeclaredConstraints(spec))?.ID === swarmNodeId) return;
-  const message = `cannot restore volume ${key}: service ${spec.Name} would not be pinned to node ${node}, which gets the data`;
+  const message = `cannot restore ${describeData(key)}: service ${spec.Name} would not be pinned to node ${node}, which gets the data`;
   throw new Fault('VOLUME_AMBIGUOUS', message, { data: { volume: key, cause: 'not-pinned' } });
 }
 
@@ -78,16 +96,53 @@ export async function assertRestoredPins(
   for (const placed of volumeNodes) {
     const name = desired.volumes.find(({ key }) => key === placed.key)?.name ?? '';
     for (const { spec } of desired.swarm?.services ?? [])
-      if (mountsVolume(spec.TaskTemplate, name)) assertPinned(swarm, spec, placed);
+      if (
+        mountsVolume(spec.TaskTemplate, name) ||
+        listBindMounts(spec.TaskTemplate).some(({ Source }) => isWithin(toFolderKey(Source), placed.key))
+      )
+        assertPinned(swarm, spec, placed);
   }
 }
 
-const listOwnUsers = (swarm: ObservedSwarm, { target }: Placed, names: readonly string[]) =>
-  listStackServices(swarm, getProjectName(target)).filter(({ Spec }) =>
-    names.some((name) => mountsVolume(Spec.TaskTemplate, name)),
+/** A service may mount a host folder by a link to it. */
+function withAliases(plan: Placed, name: string): readonly string[] {
+  const { names = [] } = (isHostPath(name) && findVolumeNode(plan, name)) || {};
+  return names.includes(name) ? names : [name];
+}
+
+/** A reader of a folder above the data, such as a monitoring agent, does not count. */
+const reachesPath = (path: string, source: string, isReadOnly: unknown): boolean =>
+  isWithin(source, path) || (!isReadOnly && source !== '/' && isWithin(path, source));
+
+const listOwnUsers = (swarm: ObservedSwarm, plan: Placed, names: readonly string[]) =>
+  listStackServices(swarm, getProjectName(plan.target)).filter(({ Spec: { TaskTemplate } }) =>
+    names
+      .flatMap((name) => withAliases(plan, name))
+      .some(
+        (name) =>
+          mountsVolume(TaskTemplate, name) ||
+          listBindMounts(TaskTemplate).some(({ Source, ReadOnly }) => reachesPath(name, Source, ReadOnly)),
+      ),
   );
 
-/** Names a running container that mounts one of the volumes on its node. `ignored` holds service IDs. */
+async function listPathUsers(
+  { deps }: OperationContext,
+  paths: readonly string[],
+): Promise<readonly ObservedContainer[]> {
+  if (paths.length === 0) return [];
+  const { containers, volumes } = await deps.engine.observe({ inspect: 'known' });
+  const findDevice = (name: string) => volumes.find((volume) => volume.name === name)?.backing?.device;
+  return containers.filter(
+    (container) =>
+      !isController(deps.settings.stateDir, container) &&
+      container.mounts.some(({ kind, name, source, isReadOnly }) => {
+        const folder = kind === 'bind' ? source : findDevice(name);
+        return folder !== undefined && paths.some((path) => reachesPath(path, folder, isReadOnly));
+      }),
+  );
+}
+
+/** Names a running container that mounts one of the volumes or folders on its node. `ignored` holds service IDs. */
 export async function findActiveUser(
   ctx: OperationContext,
   plan: Placed,
@@ -96,7 +151,9 @@ export async function findActiveUser(
 ): Promise<string | null> {
   for (const [node, onNode] of Map.groupBy(names, (name) => findVolumeNode(plan, name)?.node)) {
     if (node === undefined) continue;
-    const user = (await listVolumeUsers(ctx.forNode(node), onNode)).find(
+    const paths = onNode.filter(isHostPath).flatMap((path) => withAliases(plan, path));
+    const holder = ctx.forNode(node);
+    const user = [...(await listVolumeUsers(holder, onNode)), ...(await listPathUsers(holder, paths))].find(
       (user) =>
         !hasEnded(user) &&
         user.state !== 'created' &&
@@ -158,4 +215,26 @@ export async function stopVolumeUsers(
   await stopServices(ctx, ids, stopForNewData, signal);
   const user = await findActiveUser(ctx, plan, names);
   if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
+}
+
+/** Swarm does not create a bind source. Returns a reason to wait if a new node lacks one that the archive lacks too. */
+export async function findMissingBindSource(
+  ctx: OperationContext,
+  plan: Placed,
+  { swarm }: Desired,
+): Promise<string | null> {
+  for (const { key, spec } of swarm?.services ?? []) {
+    const binds = listBindMounts(spec.TaskTemplate);
+    const [placed] = [...listVolumeMounts(spec.TaskTemplate), ...binds].flatMap(
+      ({ Source }) => findVolumeNode(plan, Source) ?? [],
+    );
+    if (!placed) continue;
+    for (const { Source } of binds.filter(({ Source }) => isHostPath(Source) && !findVolumeNode(plan, Source))) {
+      // A controller in a container does not see every path of its own host.
+      const host = (await ctx.unrouted.forNode(placed.node).deps.hostFiles.getSides?.())?.node;
+      if ((await host?.stat(Source).catch(() => undefined)) === null)
+        return `service ${key} mounts ${Source}, which is neither in the archive nor on node ${placed.node}: create it there`;
+    }
+  }
+  return null;
 }

@@ -1,8 +1,9 @@
-// Chooses the node for each volume that a restore writes, and keeps the restored services on it.
+// Chooses the node for each volume and host folder that a restore writes, and keeps the restored services on it.
 
 import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import {
@@ -14,14 +15,22 @@ import {
 } from '../../../core/swarm/constraints.ts';
 import type { SwarmNode } from '../../../core/swarm/objects.ts';
 import { listStackServices } from '../../../core/swarm/stack-objects.ts';
-import { formatNodes, isSchedulable, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import {
+  describeData,
+  formatNodes,
+  isHostPath,
+  isSchedulable,
+  mountsVolume,
+  toFolderKey,
+} from '../../../core/swarm/volume-placement.ts';
 import type { VolumeNode } from '../../../state/records/restore-plan.ts';
-import { createHostPathFault } from '../../backup/swarm/routed-payloads.ts';
+import { resolveRealPath } from '../../backup/capture/host-roots.ts';
 import type { OperationContext } from '../../context.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import { createMissingNodeFault } from '../../runtime/swarm/cluster-nodes.ts';
 import { type LocatedVolumes, locateVolumes } from '../../runtime/swarm/locate-volumes.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { isPathPayload, toTreePath } from '../plan/archived-paths.ts';
 
 type ArchivedService = NonNullable<Manifest['swarm']>['services'][number];
 
@@ -35,7 +44,7 @@ export interface RestorePlacement {
 }
 
 const refuse = (volume: string, cause: string, why: string): Fault =>
-  new Fault('VOLUME_AMBIGUOUS', `cannot restore volume ${volume}: ${why}`, { data: { volume, cause } });
+  new Fault('VOLUME_AMBIGUOUS', `cannot restore ${describeData(volume)}: ${why}`, { data: { volume, cause } });
 
 /** Volumes that one service mounts together must be on one node. */
 function groupVolumes(keys: readonly string[], services: readonly ArchivedService[]): readonly (readonly string[])[] {
@@ -66,6 +75,7 @@ async function resolveDeclared(
 
 function listDeclaredConstraints(desired: Desired | null, keys: readonly string[]): readonly string[] | null {
   const names = (desired?.volumes ?? []).filter(({ key }) => keys.includes(key)).map(({ name }) => name);
+  names.push(...keys.filter(isHostPath));
   const users = desired?.swarm?.services.filter(({ spec }) => names.some((n) => mountsVolume(spec.TaskTemplate, n)));
   return users?.length ? users.flatMap(({ spec }) => listConstraints(spec)) : null;
 }
@@ -115,8 +125,7 @@ export async function planRestorePlacement(
   target: string,
   signal: AbortSignal,
 ): Promise<RestorePlacement> {
-  const path = manifest.payloads.find(({ kind }) => kind !== 'volume' && kind !== 'dump');
-  if (path) throw createHostPathFault(path.name);
+  const paths = manifest.payloads.filter(isPathPayload).map((payload) => toFolderKey(toTreePath(payload)));
   const project = getProjectName(target);
   const live = ctx.deps.store.applied(target)?.desired;
   const located = await locateVolumes(ctx, live ?? { project }, signal);
@@ -129,17 +138,16 @@ export async function planRestorePlacement(
       ...[...archived, ...(live?.volumes ?? [])].filter((volume) => volume.key === key).map(({ name }) => name),
     ]),
   ];
+  const listMounted = (key: string): readonly string[] =>
+    isHostPath(key) ? [...located.volumes.keys()].filter((name) => toFolderKey(name) === key) : listNames(key);
   const volumeNodes: VolumeNode[] = [];
   const constraints: Record<string, readonly string[]> = {};
   const lines: string[] = [];
   let declared: Promise<Desired | null> | undefined;
-  for (const keys of groupVolumes(
-    archived.map(({ key }) => key),
-    services,
-  )) {
+  for (const keys of groupVolumes([...archived.map(({ key }) => key), ...paths], services)) {
     const [first = ''] = keys;
     const users = services.filter(({ volumes }) => volumes.some((key) => keys.includes(key)));
-    let swarmNode = findLiveNode(located, keys.flatMap(listNames));
+    let swarmNode = findLiveNode(located, keys.flatMap(listMounted));
     if (!swarmNode) {
       declared ??= resolveDeclared(ctx, [target, manifest.stack], signal);
       const wanted = listDeclaredConstraints(await declared, keys) ?? users.flatMap((user) => user.constraints ?? []);
@@ -148,11 +156,17 @@ export async function planRestorePlacement(
     const { ID } = swarmNode;
     const hostname = getHostname(swarmNode);
     const holder = engines.contexts.get(ID);
-    if (!holder) throw createMissingNodeFault(swarm, engines, ID, `is to hold volume ${first}`);
+    if (!holder) throw createMissingNodeFault(swarm, engines, ID, `is to hold ${describeData(first)}`);
     if (!isSchedulable(swarmNode)) throw refuse(first, 'no-node', `Swarm node ${hostname} is down, paused or drained`);
     for (const key of keys) {
-      volumeNodes.push({ key, names: listNames(key), node: holder.node.name, swarmNodeId: ID });
-      lines.push(`volume ${key} is restored on node ${holder.node.name} (Swarm node ${hostname})`);
+      const names = isHostPath(key) ? [...new Set([key, await resolveRealPath(holder.deps, key)])] : listNames(key);
+      // A path alone must tell its node.
+      const isNested = (other: string): boolean => names.some((name) => isWithin(name, other) || isWithin(other, name));
+      const rival =
+        isHostPath(key) && volumeNodes.find((other) => other.swarmNodeId !== ID && other.names.some(isNested));
+      if (rival) throw refuse(key, 'several-nodes', `its path overlaps that of ${rival.key} on node ${rival.node}`);
+      volumeNodes.push({ key, names, node: holder.node.name, swarmNodeId: ID });
+      lines.push(`${describeData(key)} is restored on node ${holder.node.name} (Swarm node ${hostname})`);
     }
     for (const user of users) {
       if (user.constraints && findPinnedNode(swarm.nodes, user.constraints) === swarmNode) continue;

@@ -4,7 +4,7 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
 import { readBacking } from '../../../core/storage/location.ts';
-import { type DataLocation, describeLocation } from '../../../ports/data-mover.ts';
+import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { Disk, Payloads } from '../../../ports/payloads.ts';
 import type { SwitchTarget } from '../../../state/records/data-switch.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -13,6 +13,7 @@ import type { OperationContext } from '../../context.ts';
 import { findFolderPayload } from '../plan/archived-paths.ts';
 import { measureLiveData } from '../plan/backup-needs.ts';
 import { createSpaceNeed, type SpaceNeed } from '../plan/free-space.ts';
+import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { findVolumeNode } from '../swarm/restore-context.ts';
 
 /** The state database shares its disk with the retained folders, and must be able to record the switch. */
@@ -38,9 +39,9 @@ export async function checkMoves(
   for (const target of targets) {
     const { live, excluded } = target;
     const name = describeLocation(live);
-    const holder = live.kind === 'volume' ? findVolumeNode(plan, live.name) : undefined;
+    const holder = findVolumeNode(plan, getLocationName(live));
     const ctx = holder ? parent.unrouted.forNode(holder.node) : parent;
-    const { payloads } = requireArchiveTools(ctx.deps);
+    const { payloads } = requireArchiveTools(getFolderHost(ctx.deps, plan, getLocationName(live)));
     const key = `${ctx.node.name} ${live.kind === 'volume'}`;
     const isFirst = !sharedDisks.has(key);
     const shared = sharedDisks.get(key) ?? (await findSharedDisks(payloads, target, signal));

@@ -22,6 +22,7 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
+import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
@@ -131,7 +132,8 @@ export async function listSwitchTargets(
     for (const { path, isReadOnly } of otherMounts) {
       if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
       const inner = path.slice(folder.path.length + 1);
-      if (!isReadOnly || !(await deps.files.exists(`${tree}/${folder.to}/${inner}`))) keeps.push({ path: inner });
+      if (!isReadOnly || !(await getFolderHost(deps, plan, folder.path).files.exists(`${tree}/${folder.to}/${inner}`)))
+        keeps.push({ path: inner });
     }
     // The operator's own env and secret files stay as they are.
     for (const { path, sealed } of live.within === tree ? [] : plan.made.files)

@@ -1,8 +1,11 @@
-// Locates the named volumes of a Swarm stack. It only inspects them: mounting one would create it.
+// Locates the named volumes and host folders of a Swarm stack. It only inspects them: mounting one would create it.
 import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { NAMESPACE_LABEL, type ObservedSwarm } from '../../../core/swarm/objects.ts';
 import {
+  describeData,
+  isHostPath,
+  listBindMounts,
   listVolumeMounts,
   mountsVolume,
   placeVolume,
@@ -20,7 +23,7 @@ export interface VolumeLocation extends VolumePlacement {
 export interface LocatedVolumes {
   readonly swarm: ObservedSwarm;
   readonly engines: ClusterEngines;
-  /** By the volume's name. A volume that no service mounts has no entry. */
+  /** By the volume's name or the mounted path. A volume that no service mounts has no entry. */
   readonly volumes: ReadonlyMap<string, VolumeLocation | Fault>;
 }
 
@@ -34,7 +37,9 @@ export async function locateVolumes(
   const deployed = swarm.services.filter(({ Spec }) => Spec.Labels?.[NAMESPACE_LABEL] === desired.project);
   const declared = (desired.swarm?.services ?? []).map(({ spec }) => ({ Spec: spec }));
   const listMounted = (services: VolumeUse['users']): readonly string[] =>
-    services.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate).map(({ Source }) => Source));
+    services.flatMap(({ Spec }) =>
+      [...listVolumeMounts(Spec.TaskTemplate), ...listBindMounts(Spec.TaskTemplate)].map(({ Source }) => Source),
+    );
   const names = new Set([...listMounted(deployed), ...listMounted(declared)]);
   const engines = await listClusterEngines(ctx, swarm, signal);
   const volumes = new Map<string, VolumeLocation | Fault>();
@@ -43,12 +48,13 @@ export async function locateVolumes(
       services.filter(({ Spec }) => mountsVolume(Spec.TaskTemplate, name));
     const users = selectUsers(listMounted(deployed).includes(name) ? deployed : declared);
     let placed = placeVolume(swarm, { name, users, copies: new Map() });
-    if (placed instanceof Fault || !placed.isPinned)
+    if (!isHostPath(name) && (placed instanceof Fault || !placed.isPinned))
       placed = placeVolume(swarm, { name, users, ...(await inspectCopies(engines, name, signal)) });
     if (placed instanceof Fault) volumes.set(name, placed);
     else {
       const { ID } = placed.swarmNode;
-      const holder = engines.contexts.get(ID) ?? createMissingNodeFault(swarm, engines, ID, `holds volume ${name}`);
+      const holder =
+        engines.contexts.get(ID) ?? createMissingNodeFault(swarm, engines, ID, `holds ${describeData(name)}`);
       volumes.set(name, { ...placed, holder });
     }
   }
@@ -65,6 +71,12 @@ export async function inspectCopies(
   const driverOpts = new Map<string, Readonly<Record<string, string>>>();
   for (const [id, { deps }] of contexts) {
     if (!deps.payloads) continue;
+    if (isHostPath(name)) {
+      const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+      const info = await host.inspect(name).catch(() => ({ isEmpty: false }));
+      copies.set(id, info === null ? 'missing' : info.isEmpty ? 'empty' : 'filled');
+      continue;
+    }
     const facts = await deps.payloads.inspectVolume(name, signal);
     if (facts === null) copies.set(id, 'missing');
     else {

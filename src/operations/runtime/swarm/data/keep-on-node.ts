@@ -5,7 +5,7 @@ import type { ServiceSpec } from '../../../../core/swarm/objects.ts';
 import { hasSpecOf } from '../../../../core/swarm/replicas.ts';
 import { listLiveTasks } from '../../../../core/swarm/stack-objects.ts';
 import { withConstraints } from '../../../../core/swarm/stopped.ts';
-import { listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
+import { listBindMounts, listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
 import type { Swarm } from '../../../../ports/swarm.ts';
 import type { Dependencies } from '../../../dependencies.ts';
 import { updateService } from '../update-service.ts';
@@ -13,13 +13,15 @@ import { updateService } from '../update-service.ts';
 const POLL_MS = 250;
 const ASSIGN_TIMEOUT_MS = 2 * 60_000;
 
-/** `findNodeId` returns the Swarm node that holds a volume, if it is known. */
+/** `findNodeId` returns the Swarm node that holds a volume or host folder, if it is known. */
 export function keepServicesOnNode(
   { swarm, clock }: Pick<Dependencies, 'swarm' | 'clock'>,
   findNodeId: (volume: string) => string | undefined,
 ): Swarm {
   async function addPin(spec: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | null> {
-    const [id] = listVolumeMounts(spec.TaskTemplate).flatMap(({ Source }) => findNodeId(Source) ?? []);
+    const [id] = [...listVolumeMounts(spec.TaskTemplate), ...listBindMounts(spec.TaskTemplate)].flatMap(
+      ({ Source }) => findNodeId(Source) ?? [],
+    );
     const isIdle = spec.Mode?.Replicated?.Replicas === 0;
     if (id === undefined || isIdle || spec.Mode?.Global || spec.Mode?.GlobalJob || spec.Mode?.ReplicatedJob)
       return null;

@@ -10,6 +10,7 @@ import {
   classifyVolume,
   formatNodes,
   hasTaskEnded,
+  listBindMounts,
   listVolumeMounts,
 } from '../../../../core/swarm/volume-placement.ts';
 import { canonicalJson } from '../../../../engine/digest.ts';
@@ -46,10 +47,12 @@ export const listActiveServiceKeys = async (ctx: OperationContext, project: stri
 /** Returns the constraint without which the service could return on a node where its volumes are empty. */
 function choosePin(swarm: ObservedSwarm, { ID, Spec }: SwarmService): string | undefined {
   const [mount] = listVolumeMounts(Spec.TaskTemplate).filter((mount) => /^(local|plugin)$/.test(classifyVolume(mount)));
-  if (!mount || Spec.Mode?.Global || findPinnedNode(swarm.nodes, listConstraints(Spec))) return undefined;
+  const hasData = mount !== undefined || listBindMounts(Spec.TaskTemplate).some(({ ReadOnly }) => !ReadOnly);
+  if (!hasData || Spec.Mode?.Global || findPinnedNode(swarm.nodes, listConstraints(Spec))) return undefined;
   const tasks = listTasks(swarm, ID).filter((task) => task.DesiredState !== 'shutdown' && !hasTaskEnded(task));
   const nodes = swarm.nodes.filter((node) => tasks.some(({ NodeID }) => NodeID === node.ID));
   if (nodes.length <= 1) return nodes[0] && toNodeConstraint(nodes[0].ID);
+  if (!mount) return undefined;
   throw new Fault(
     'VOLUME_AMBIGUOUS',
     `cannot stop service ${Spec.Name}: it uses volume ${mount.Source} on ${formatNodes(nodes)}, and could return on other nodes`,

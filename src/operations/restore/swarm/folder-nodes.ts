@@ -1,0 +1,44 @@
+// Reaches the nodes on which the restore of a Swarm stack writes host folders, and stages and retains their copies.
+
+import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { isHostPath, listBindMounts, toFolderKey } from '../../../core/swarm/volume-placement.ts';
+import type { RestorePlan, VolumeNode } from '../../../state/records/restore-plan.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { fenceDependencies } from '../../fenced-ports.ts';
+import { getStacksDir } from '../../stack-paths.ts';
+
+type Placed = Pick<RestorePlan, 'volumeNodes'>;
+
+/** `path` is at or below the live folder or one of its copies. */
+export const findFolderNode = ({ volumeNodes = [] }: Placed, path: string): VolumeNode | undefined =>
+  volumeNodes.find(({ key, names }) => isHostPath(key) && names.some((name) => isWithin(toFolderKey(path), name)));
+
+function getNodeDependencies(deps: Dependencies, node: string): Dependencies {
+  const ports = deps.nodePorts?.get(node);
+  if (!ports) throw new Fault('NODE_UNKNOWN', `node ${node} is not configured`, { data: { node } });
+  return fenceDependencies({ ...deps, ...ports, node });
+}
+
+/** Returns `deps` unless the plan puts the folder on a node of a Swarm. */
+export function getFolderHost(deps: Dependencies, plan: Placed, path: string): Dependencies {
+  const placed = findFolderNode(plan, path);
+  return placed ? getNodeDependencies(deps, placed.node) : deps;
+}
+
+/** Lists every node on which the plan stages folders. */
+export function listFolderHosts(deps: Dependencies, { volumeNodes }: Placed): readonly Dependencies[] {
+  if (!volumeNodes) return [deps];
+  const nodes = new Set(volumeNodes.flatMap(({ key, node }) => (isHostPath(key) ? node : [])));
+  return [...nodes].map((node) => getNodeDependencies(deps, node));
+}
+
+/** Swarm rejects a task whose bind source is missing, as an excluded folder inside a copy is. */
+export async function createPrivateFolders(deps: Dependencies, plan: Placed, { swarm }: Desired): Promise<void> {
+  for (const { Source } of swarm?.services.flatMap(({ spec }) => listBindMounts(spec.TaskTemplate)) ?? []) {
+    if (!isWithin(Source, getStacksDir(deps.settings.stateDir)) || !findFolderNode(plan, Source)) continue;
+    const { files } = getFolderHost(deps, plan, Source);
+    if (!(await files.exists(Source))) await files.ensureFolder(Source);
+  }
+}
