@@ -136,6 +136,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('files keep their old owner'), level: 'warning', topic: 'data' },
         coveredBy: [],
       });
+    if (reason === 'DataEmptied')
+      notices.push({
+        content: { ...describe('a backup found data gone'), level: 'warning', topic: 'data' },
+        coveredBy: [],
+      });
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

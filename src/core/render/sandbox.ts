@@ -98,7 +98,7 @@ class ProjectSandbox {
     const files = { configs: this.#listFiles('configs'), secrets: this.#listFiles('secrets') };
     const services = mapFields(this.#model.services, (service, name) => this.#confineService(name, service, files));
     const sandboxed = { ...without(this.#model, ['models']), ...files, services };
-    // A drill runs the archived images, so it builds nothing.
+    // A drill builds nothing that the live stack has not built.
     const obstacles = this.#input.rehearsal ? listHostAccess({ services }, this.#boundary) : [];
     return {
       text: JSON.stringify({ ...sandboxed, networks: this.#listNetworks(), volumes: this.#listVolumes() }),

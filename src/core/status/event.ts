@@ -15,6 +15,7 @@ export type EventReason =
   | 'BackupStands'
   | 'Bootstrapped'
   | 'ControllerBackedUp'
+  | 'DataEmptied'
   | 'ControllerBackupFailed'
   | 'CommandStarted'
   | 'CountChanged'

@@ -374,19 +374,17 @@ async function writeArchive(
     const previous = purpose === 'backup' ? await readLastManifest(deps, stack.name) : null;
     const emptied = previous ? describeEmptiedData(previous, manifest) : [];
     for (const line of [...unstopped, ...killed, ...emptied]) note(`warning: ${line}`);
+    for (const message of emptied)
+      publishEvent(deps, { stack: stack.name, level: 'warning', reason: 'DataEmptied', message, revision: '' });
     // A service with `quiesce: none` keeps running on purpose.
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
     publishEvent(deps, {
       stack: stack.name,
-      level: partial || hasOtherWriters || undumped.length + emptied.length > 0 ? 'warning' : 'info',
+      level: partial || hasOtherWriters || undumped.length > 0 ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [
-        `archive ${archive}${suffix}`,
-        ...(hasOtherWriters ? unstopped : []),
-        ...killed,
-        ...undumped,
-        ...emptied,
-      ].join('; '),
+      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...undumped].join(
+        '; ',
+      ),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };

@@ -68,7 +68,13 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
       continue;
     }
     const inside = relative(outerPath, hostPath);
-    const inner = await classifyInner(onNode, mounted, outerPath);
+    // The payload lacks everything below an excluded mount.
+    const [, skipped] =
+      [...locations].find(
+        ([path, { verdict }]) =>
+          verdict?.status === 'excluded' && isWithin(path, outerPath) && isWithin(hostPath, path),
+      ) ?? [];
+    const inner = skipped ? { verdict: skipped.verdict } : await classifyInner(onNode, mounted, outerPath);
     const prefix = escapeTarGlob(inside);
     const isExcluded = inner.verdict?.status === 'excluded';
     const exclude = isExcluded

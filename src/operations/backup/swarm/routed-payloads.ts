@@ -1,3 +1,4 @@
+import { ignoreCodes } from '../../../core/fault.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { NewVolume, PayloadSource, Payloads } from '../../../ports/payloads.ts';
@@ -52,8 +53,11 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     copyData: async (from, to, ...rest) => forLocation(from, to).copyData(from, to, ...rest),
     findMatch: async (location, ...rest) => forLocation(location).findMatch(location, ...rest),
     copyMatches: async (from, to, ...rest) => forLocation(from, to).copyMatches(from, to, ...rest),
-    findDisk: async (location, signal) =>
-      location === 'volumes' && nodes.length === 1 ? nodes[0]!.findDisk(location, signal) : null,
+    async findDisk(location, signal) {
+      if (location === 'volumes') return nodes.length === 1 ? nodes[0]!.findDisk(location, signal) : null;
+      const findOnHolder = async () => forVolume(location.folder).findDisk(location, signal);
+      return findOnHolder().catch(ignoreCodes('PAYLOAD_MISSING', 'PLAN_STALE'));
+    },
     removeStaleHelpers: async (hasEnded, signal) =>
       (await Promise.all(nodes.map((payloads) => payloads.removeStaleHelpers(hasEnded, signal)))).flat(),
     close() {},

@@ -62,6 +62,7 @@ export async function listMembers(
   onArchive: (archive: string) => void,
   plugs: Readonly<Record<string, string>> = {},
   neighbours: readonly Neighbour[] = [],
+  findOther?: (stack: string) => Promise<{ readonly id: string } | undefined>,
 ): Promise<readonly Member[]> {
   const { archives } = requireArchiveTools(deps);
   // The store lists the newest archive first.
@@ -71,9 +72,9 @@ export async function listMembers(
   const add = async (name: string, plug: string | null, neighbour?: Neighbour): Promise<void> => {
     if (seen.has(name)) return;
     seen.add(name);
-    const newest = listed.find(
-      (entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup',
-    );
+    const newest =
+      listed.find((entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup') ??
+      (await findOther?.(name));
     if (!newest)
       throw new Fault(
         'ARCHIVE_MISSING',
@@ -174,6 +175,10 @@ const listShared = (running: readonly EvaluatedStack[], section: 'networks' | 'v
     }),
   );
 
+/** The generation of a restored controller is the time of its bootstrap. */
+const hasLostImages = ({ state }: Dependencies, { madeAtMs, images }: Manifest): boolean =>
+  madeAtMs < (state.controller.selfBackup.get()?.generation ?? 0) && images.some(({ digest }) => !digest);
+
 async function restoreCopy(
   ctx: OperationContext,
   member: Member,
@@ -193,7 +198,12 @@ async function restoreCopy(
     leftOut: [],
   };
   const sandbox = { ...encloseWith(ctx, listProviders(manifest)), imitation, ...(rehearsal && { rehearsal }) };
-  const planned = await planRestore(ctx, { stack, target, archive, safety: 'none', ...sandbox }, signal);
+  const request = { stack: manifest.stack, target, archive, safety: 'none', ...sandbox } as const;
+  const planned = await planRestore(ctx, request, signal).catch((error: unknown) => {
+    if (!(error instanceof Fault && error.code === 'IMAGE_MISSING' && hasLostImages(ctx.deps, manifest))) throw error;
+    note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);
+    return planRestore(ctx, { ...request, images: 'current' }, signal);
+  });
   if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
   let started: StartedCopy | undefined;
   await restore(ctx, planned.plan, {

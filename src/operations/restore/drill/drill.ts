@@ -1,10 +1,12 @@
 // Tests the newest backups of a stack and its providers: restores them in isolation, runs the `test` hooks and cleans
 // up.
 
+import { rankArchives } from '../../../core/archive/last-state.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { findLastRestore, toDataOrigin } from '../../../state/last-restore.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
@@ -61,7 +63,14 @@ async function runDrill(
   try {
     const neighbours = await findNeighbours(ctx, stack, signal);
     await archiveStatelessNeighbours(ctx, neighbours, signal);
-    const members = await listMembers(deps, stack, (id) => (archive = id), {}, neighbours);
+    const members = await listMembers(
+      deps,
+      stack,
+      (id) => (archive = id),
+      {},
+      neighbours,
+      (name) => findRecoveryArchive(deps, name),
+    );
     const isolatedCtx = createIsolatedContext(ctx);
     const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members }, options);
     const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
@@ -130,4 +139,20 @@ function recordResult(
   });
   run.finish(result.outcome === 'failed' ? 'failed' : 'succeeded', `${prefix}${result.message}`);
   return last;
+}
+
+/** On a new host only a replica has the backups, and a moved stack has only the archive of its old name. */
+async function findRecoveryArchive(deps: Dependencies, stack: string): Promise<{ readonly id: string } | undefined> {
+  const { store, replicas = [] } = requireArchiveTools(deps).archives;
+  const listings = await Promise.allSettled([store, ...replicas.map(({ store }) => store)].map((each) => each.list()));
+  const listed = listings.flatMap((listing) => (listing.status === 'fulfilled' ? listing.value : []));
+  const restore = findLastRestore(deps.state, stack);
+  const [found] = rankArchives(
+    listed.filter((entry) => entry.kind === 'archive'),
+    stack,
+    restore && toDataOrigin(restore),
+  );
+  const failure = listings.find((listing) => listing.status === 'rejected');
+  if (!found && failure) throw failure.reason;
+  return found;
 }
