@@ -1,3 +1,4 @@
+// Describes what a bootstrap found, from the stored holds and records, so that running it again reports the same.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';

@@ -65,6 +65,8 @@ export interface TarListingOptions {
   /** Receives the stored content of the last entry, piece by piece. */
   readonly onContent?: (bytes: Buffer) => void;
   readonly fingerprint?: boolean;
+  /** With `fingerprint`, receives each entry's normalised name and the digest of its content. */
+  readonly onDigest?: (entry: TarEntry, name: string, digest: string) => void;
   /** Hashes the content of a file for the fingerprint. The default is SHA-256. */
   readonly createContentHash?: () => ContentHash;
 }
@@ -316,6 +318,7 @@ export class TarListing {
     if (this.#exact === null) return;
     const content = this.#content?.end() ?? '-';
     this.#content = null;
+    this.#options.onDigest?.(entry, name, content);
     this.#exact.update(line).update(`${content}\n`);
     const isRoot = name === '.';
     const portable: TarEntry = {

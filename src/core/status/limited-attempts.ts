@@ -17,6 +17,7 @@ export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): 
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
   isGateCode(code) ||
   code === 'ONE_SHOT_FAILED' ||
+  data['isCopyRefused'] === true ||
   data['order'] === 'start-first' ||
   (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
 

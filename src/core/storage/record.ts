@@ -29,6 +29,12 @@ export interface StorageRecord {
   readonly leftBehind: readonly LeftBehind[];
   /** The stack has `onDataLeft: allow`, which a prune needs to know after the declaration is gone. */
   readonly allowsDeletion?: true;
+  /** The data whose copies an unfinished deploy has confirmed, and the services that it kept stopped then. */
+  readonly copies?: {
+    readonly originals: readonly Location[];
+    readonly attemptAtMs: number;
+    readonly stopped: readonly string[];
+  };
 }
 
 /** An evaluation only reads, so it leaves the write to whoever reports the stack's status. */

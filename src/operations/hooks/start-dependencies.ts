@@ -159,7 +159,7 @@ export function describeInterruptedDeploy(parent: OperationContext, { stack, sna
           'HOOK_FAILED',
           `stack ${undeclared.stack} may have to stop first, which the next attempt checks`,
         );
-      await beginStorageChange(deps, evaluated, () => {});
+      await beginStorageChange(deps, evaluated, { note: () => {} });
       if (attempt) deps.store.putAttempt(withChangedContainers(attempt));
     },
   };

@@ -26,6 +26,24 @@ export function recordKeptStopped({ deps: { store } }: OperationContext, state: 
 const openPorts = (ctx: OperationContext, stack: EvaluatedStack): HookPorts =>
   createHookDeps(ctx, { ...stack, runningRevision: 'deployed' }, [], undefined).ports;
 
+/** Stops dependents first. Each service is recorded before its stop, so that a failure starts it again. */
+export async function stopUntilReplaced(
+  ctx: OperationContext,
+  planned: EvaluatedStack,
+  services: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { store } = ctx.deps;
+  const ports = openPorts(ctx, planned);
+  for (const { name } of sortByStartOrder((planned.applied ?? planned.resolved).desired.services).toReversed()) {
+    if (!services.includes(name)) continue;
+    const count = await ports.replicas(name, signal);
+    const attempt = store.attempt(planned.name);
+    if (attempt) store.putAttempt(withStoppedServices(attempt, { [name]: count }));
+    await ports.scale(name, 0, signal);
+  }
+}
+
 /**
  * Starts the stopped services that the deploy of `planned` has not replaced. One that cannot start now stays on record,
  * so that the next call tries again. A failure is reported as an event.

@@ -1,6 +1,7 @@
 // The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
 
 import { asFault, type Fault } from '../../core/fault.ts';
+import { formatLocation } from '../../core/storage/location.ts';
 import { findUpgradeHold } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
@@ -47,14 +48,23 @@ export async function checkAllStorage(
     const { name, diff } = result;
     const evaluated = { ...result, allowedLoss: getAllowedLoss(name) };
     // A check that cannot run blocks the deploy too.
-    const { leftBehind, fault } = await checkDeploy(deps, evaluated).catch((error: unknown) => ({
+    const { leftBehind, copied, fault } = await checkDeploy(deps, evaluated).catch((error: unknown) => ({
       leftBehind: [],
+      copied: [],
       fault: asFault(error, 'FILES_FAILED'),
     }));
     if (fault) storageFaults.set(name, fault);
-    if (leftBehind.length === 0) return evaluated;
+    if (leftBehind.length + copied.length === 0) return evaluated;
     const leaves = leftBehind.map(({ message }) => message);
-    return { ...evaluated, leftBehind, diff: { ...diff, warnings: [...diff.warnings, ...leaves], leaves } };
+    const copies = copied.map((location) =>
+      deps.redact(`${formatLocation(location)} is compared with its copy once its writers have stopped`),
+    );
+    return {
+      ...evaluated,
+      leftBehind,
+      copied,
+      diff: { ...diff, warnings: [...diff.warnings, ...leaves, ...copies], leaves },
+    };
   };
   return { evaluations: await Promise.all(results.map(check)), storageFaults };
 }

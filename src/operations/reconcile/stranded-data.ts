@@ -6,11 +6,13 @@ import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { getHostPath, isSameLocation } from '../../core/storage/location.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { getTreeDir } from '../stack-paths.ts';
-import { formatFiles, MAX_FILES_SHOWN } from '../storage/inspect-location.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import { formatFiles, holdsData, inspectLocation, MAX_FILES_SHOWN } from '../storage/inspect-location.ts';
 
 const MAX_FILES_SEARCHED = 10_000;
 
@@ -57,16 +59,27 @@ function checkLostSecrets(
 
 /** When a stack's folder moves in git, the untracked files that its services wrote stay at the old path. */
 async function checkMovedFolder(
-  { files, settings, store, state }: Dependencies,
-  { name, applied, resolved }: EvaluatedStack,
+  deps: Dependencies,
+  { name, applied, attempt, resolved, copied = [], leftBehind = [] }: EvaluatedStack,
 ): Promise<Fault | null> {
+  const { files, settings, store, state } = deps;
   const directory = getTreeDir(settings.stateDir, name);
   const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
   if (resolved.desired.swarm || from === to || !isWithin(from, directory)) return null;
   const restored = Object.entries(state.stack.generations.get(name)?.folders ?? {})
     .filter(([path]) => isStrictlyWithin(`${directory}/${path}`, from))
     .map(([, path]) => `${directory}/${path}`);
+  // Once the old containers are gone, only the record tells which data was copied.
+  const confirmed = ((attempt && state.stack.storage.get(name)?.copies?.originals) || []).filter(
+    (original) => !leftBehind.some(({ location }) => isSameLocation(location, original)),
+  );
+  const originals = [...copied, ...confirmed].flatMap((location) => getHostPath(location) ?? []);
   for (const folder of [from, ...restored]) {
+    if (originals.length > 0) {
+      const except = [to, ...originals].flatMap((path) => pathWithin(folder, path) ?? []);
+      const location = { kind: 'path', node: getNodeName(name), path: folder } as const;
+      if (!holdsData(await inspectLocation(deps, location, { stack: name, except }))) continue;
+    }
     const stranded = await files.listUntracked({
       directory,
       written: store.written(name),

@@ -10,6 +10,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
+import type { Location } from '../../core/storage/location.ts';
 import type { LeftBehind, StorageUpdate } from '../../core/storage/record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Resolved } from './resolved.ts';
@@ -32,6 +33,8 @@ export interface EvaluatedStack {
   readonly safeguards?: Safeguards | undefined;
   /** The data that the changes will leave behind. Only `evaluate` sets it. */
   readonly leftBehind?: readonly LeftBehind[];
+  /** The data that seems to have been copied to its new place. Only `evaluate` sets it. */
+  readonly copied?: readonly Location[];
   /** Set if the record of the stack's storage is out of date. */
   readonly storageUpdate?: StorageUpdate | undefined;
   /** The data that the deploy may leave whatever the stack's setting says: any for `--without-data`. */

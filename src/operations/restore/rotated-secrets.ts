@@ -1,9 +1,9 @@
 // Compares the secrets of an archive with today's, so that a recovery brings no revoked value back unnoticed.
 import { basename, join } from 'node:path';
-import { parseEnv } from 'node:util';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { findHostPathOf, SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { ignoreFault } from '../../core/fault.ts';
+import { parseDotenv } from '../../core/spec/dotenv.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Scope } from '../../ports/vault.ts';
@@ -116,6 +116,6 @@ async function listChangedHostFiles(deps: Dependencies, { files }: Manifest, sig
 }
 
 function listChangedVariables(archived: Buffer, current: Buffer): readonly string[] {
-  const [before, after] = [parseEnv(archived.toString()), parseEnv(current.toString())];
-  return Object.keys(before).filter((name) => /^\w+$/.test(name) && name in after && before[name] !== after[name]);
+  const [before, after] = [parseDotenv(archived.toString()), parseDotenv(current.toString())];
+  return Object.keys(before).filter((name) => name in after && before[name] !== after[name]);
 }

@@ -5,7 +5,6 @@ import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Payloads } from '../../ports/payloads.ts';
-import type { Parameters } from '../../server/api/parameters.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';

@@ -2,12 +2,17 @@
 // it leaves on disk is only named.
 import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import type { Location } from '../../core/storage/location.ts';
 import { formatLocation, getHostPath } from '../../core/storage/location.ts';
 import { isSameData, type LeftBehind } from '../../core/storage/record.ts';
+import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import type { DataFinding } from './check-storage.ts';
+import type { Confirmation } from './copied-data.ts';
+import { reviewCopies } from './copied-data.ts';
 import { formatFiles, holdsData } from './inspect-location.ts';
 import { type DeployReview, getReplacementState, isInOverlay, reviewDeploy, toLeftBehind } from './review-deploy.ts';
 import { isTakenOver, refuseTakeover } from './takeover.ts';
@@ -15,16 +20,31 @@ import { isTakenOver, refuseTakeover } from './takeover.ts';
 export interface DeployVerdict extends DeployReview {
   /** The findings whose locations hold data. */
   readonly leftBehind: readonly LeftBehind[];
+  /** The data that has a copy where its service will look for it. It is not among the findings. */
+  readonly copied: readonly Location[];
   readonly fault: Fault | null;
 }
 
-export async function checkDeploy(deps: Dependencies, evaluated: EvaluatedStack): Promise<DeployVerdict> {
-  const review = await reviewDeploy(deps, evaluated);
+export async function checkDeploy(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  confirmation?: Confirmation,
+): Promise<DeployVerdict> {
+  const { uses, findings } = await reviewDeploy(deps, evaluated);
+  const { copied, doubts } = await reviewCopies(deps, evaluated, findings, confirmation);
+  const review = { uses, findings: findings.filter((finding) => !copied.includes(finding)) };
   const leftBehind = review.findings
     .filter(({ contents }) => holdsData(contents))
     .map((finding) => toLeftBehind(deps, evaluated, finding, getReplacementState(evaluated, finding)));
   const isAllowed = review.findings.length === 0 || evaluated.allowedLoss === 'any';
-  return { ...review, leftBehind, fault: isAllowed ? null : await findRefusal(deps, evaluated, review, leftBehind) };
+  const refusal = isAllowed ? null : await findRefusal(deps, evaluated, review, leftBehind, confirmation !== undefined);
+  const fault =
+    refusal && doubts.length > 0
+      ? new Fault(refusal.code, [refusal.message, ...doubts].join('; '), {
+          data: { ...refusal.data, isCopyRefused: true },
+        })
+      : refusal;
+  return { ...review, leftBehind, copied: copied.map(({ use }) => use.location), fault };
 }
 
 async function findRefusal(
@@ -32,6 +52,7 @@ async function findRefusal(
   evaluated: EvaluatedStack,
   { findings }: DeployReview,
   leftBehind: readonly LeftBehind[],
+  isDeploying: boolean,
 ): Promise<Fault | null> {
   const { name, stack, diff } = evaluated;
   const deleted = leftBehind.filter(({ kind }) => kind === 'deleted');
@@ -42,7 +63,9 @@ async function findRefusal(
   const isNew = (data: Parameters<typeof isSameData>[0]): boolean => !named.some((entry) => isSameData(entry, data));
   const onDisk = findings.filter(({ kind, use }) => kind !== 'deleted' && isNew(use));
   const takenOver = onDisk.filter((finding) => isTakenOver(deps, evaluated, finding));
-  const fault = (await refuseTakeover(deps, evaluated, takenOver)) ?? refuseMovedFolder(deps, evaluated, onDisk);
+  const fault =
+    (await refuseTakeover(deps, evaluated, takenOver)) ??
+    refuseMovedFolder(deps, evaluated, onDisk, isDeploying && !evaluated.allowedLoss);
   if (fault) return fault;
   // A heal, a revert and a rollback return to storage that git declared before.
   if (stack.onDataLeft !== 'refuse' || diff.situation === 'drift' || evaluated.allowedLoss) return null;
@@ -51,7 +74,7 @@ async function findRefusal(
   return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${messages.join('; ')}`, {
     data: {
       stack: name,
-      cure: `mount the data again in git, or stop the stack and move it; to deploy without it, set \`onDataLeft: warn\` in stack.yaml or run \`windlass apply ${name} --without-data\``,
+      cure: `mount the data again in git, or stop the stack and move it or copy it with \`cp -a\`; to deploy without it, set \`onDataLeft: warn\` in stack.yaml or run \`windlass apply ${name} --without-data\``,
     },
   });
 }
@@ -73,21 +96,29 @@ export function createDeletionFault(
   });
 }
 
-/** When a stack's folder moves in git, its data in the overlay stays at the old path. */
+/** When a stack's folder moves in git, its data in the overlay or the project folder stays at the old path. */
 function refuseMovedFolder(
   { settings }: Dependencies,
   evaluated: EvaluatedStack,
   findings: readonly DataFinding[],
+  isDeploying: boolean,
 ): Fault | null {
   const { name, applied, resolved } = evaluated;
-  const overlay = applied?.desired.overlay;
-  if (!overlay || applied.desired.projectDir === resolved.desired.projectDir) return null;
-  const finding = findings.find(({ use, contents }) => isInOverlay(evaluated, use) && holdsData(contents));
+  if (!applied || applied.desired.projectDir === resolved.desired.projectDir) return null;
+  const tree = getTreeDir(settings.stateDir, name);
+  // `checkStrandedData` has judged the project folder, but relied on the copies that the plan expected.
+  const isUnconfirmed = ({ location }: Use): boolean =>
+    isDeploying &&
+    isWithin(getHostPath(location) ?? '', applied.desired.projectDir) &&
+    !isWithin(getHostPath(location) ?? '', resolved.desired.projectDir);
+  const finding = findings.find(
+    ({ use, contents }) => (isInOverlay(evaluated, use) || isUnconfirmed(use)) && holdsData(contents),
+  );
   const from = finding && getHostPath(finding.use.location);
   if (!finding || !from) return null;
-  const inOverlay = (projectDir: string): string =>
-    join(overlay.directory, pathWithin(getTreeDir(settings.stateDir, name), projectDir) ?? '');
-  const to = join(inOverlay(resolved.desired.projectDir), relative(inOverlay(applied.desired.projectDir), from));
+  const root = (isInOverlay(evaluated, finding.use) && applied.desired.overlay?.directory) || tree;
+  const locate = (projectDir: string): string => join(root, pathWithin(tree, projectDir) ?? '');
+  const to = join(locate(resolved.desired.projectDir), relative(locate(applied.desired.projectDir), from));
   const left = finding.contents.files;
   return new Fault(
     'DATA_LEFT_BEHIND',

@@ -3,10 +3,10 @@
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
-import { hasPartialDeploy } from '../../core/state/applied.ts';
+import { hasPartialDeploy, listStoppedServices } from '../../core/state/applied.ts';
 import { hasField } from '../../core/state/service-fields.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
-import { contains, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import { withEmptyVolume } from '../../core/storage/moved-data.ts';
 import {
   formatAcknowledge,
@@ -25,6 +25,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkStorage, type DataFinding } from './check-storage.ts';
+import type { Confirmation } from './copied-data.ts';
 import { findMovedUses } from './image-volumes.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
 import { checkDeploy } from './refuse-deploy.ts';
@@ -48,8 +49,9 @@ const listNew = (entries: readonly LeftBehind[], record: StorageRecord | null): 
 export async function beginStorageChange(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  note: (line: string) => void,
+  confirmation: Confirmation,
 ): Promise<void> {
+  const { note } = confirmation;
   const { name, diff, attempt, images, index, resolved } = evaluated;
   const { storage } = deps.state.stack;
   const { atMs } = index.observed;
@@ -58,9 +60,11 @@ export async function beginStorageChange(
     if (record) storage.put(name, { ...record, atMs, uses: [] });
     return;
   }
-  const { uses, findings, leftBehind, fault } = await checkDeploy(deps, evaluated);
+  const { uses, findings, leftBehind, copied, fault } = await checkDeploy(deps, evaluated, confirmation);
   if (fault) throw fault;
   for (const { message } of leftBehind) note(message);
+  for (const location of copied)
+    note(deps.redact(`${formatLocation(location)} is equal to its copy, and stays on disk`));
   const record = storage.get(name);
   if (!record && uses.length === 0) return;
   // What a heal cannot bring back was not asked for. It is named once the new containers show what they got instead.
@@ -68,12 +72,18 @@ export async function beginStorageChange(
   const isPlanned = ({ kind }: Pick<LeftBehind, 'kind'>): boolean => !isHeal || kind === 'deleted';
   const named = leftBehind.filter(isPlanned);
   const remaining = uses.flatMap((use): RecordedUse[] => {
+    if (copied.some((location) => isSameLocation(location, use.location))) return [];
     if (!findings.some((finding) => isPlanned(finding) && isSameData(finding.use, use))) return [use];
     return use.isEphemeral || named.some((entry) => isSameData(entry, use)) ? [] : [{ ...use, isLeaving: true }];
   });
   const added = listNew(named, record);
   const kept = [...(record?.leftBehind ?? []), ...added.filter(({ kind }) => kind !== 'deleted')];
-  storage.put(name, { ...record, atMs, uses: remaining, leftBehind: kept });
+  const current = deps.store.attempt(name);
+  const copies = current &&
+    copied.length > 0 && {
+      copies: { originals: copied, attemptAtMs: current.startedAtMs, stopped: listStoppedServices(current) },
+    };
+  storage.put(name, { ...record, atMs, uses: remaining, leftBehind: kept, ...copies });
   announce(deps, name, added);
 }
 
@@ -116,7 +126,14 @@ export async function reviewRunningStack(
   const idle = absent.filter(({ service }) => !desired.swarm && isIdle(evaluated, service));
   const uses = [...observed.flatMap((use) => recallNode(use, record.uses)), ...idle];
   const setting = stack.onDataLeft === 'allow' ? { allowsDeletion: true as const } : {};
-  const toRecord = (leftBehind: readonly LeftBehind[]): StorageRecord => ({ atMs: 0, uses, leftBehind, ...setting });
+  const copies = evaluated.attempt && record.copies && { copies: record.copies };
+  const toRecord = (leftBehind: readonly LeftBehind[]): StorageRecord => ({
+    atMs: 0,
+    uses,
+    leftBehind,
+    ...setting,
+    ...copies,
+  });
   const isUnchanged = (after: StorageRecord): boolean =>
     JSON.stringify([after.uses, after.leftBehind, after.allowsDeletion]) ===
     JSON.stringify([record.uses, record.leftBehind, record.allowsDeletion]);

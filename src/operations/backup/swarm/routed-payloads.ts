@@ -1,3 +1,5 @@
+// Sends each call about a volume or folder to the node that holds it, so that backups and restores need not know
+// about the cluster.
 import { ignoreCodes } from '../../../core/fault.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';

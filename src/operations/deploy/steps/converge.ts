@@ -8,6 +8,7 @@ import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { stopUntilReplaced } from '../../hooks/stopped-services.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
@@ -47,7 +48,11 @@ export async function beginChanges(
   changes: readonly Change[],
 ): Promise<void> {
   const { store } = run.deps;
-  await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, (line) => ctx.note(line));
+  await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, {
+    signal: ctx.signal,
+    note: (line) => ctx.note(line),
+    stopServices: (services) => stopUntilReplaced(run.ctx, evaluated, services, ctx.signal),
+  });
   await run.uninstallPredecessors?.(evaluated, ctx);
   const attempt = store.attempt(evaluated.name);
   if (attempt) store.putAttempt(withChangedContainers(attempt));

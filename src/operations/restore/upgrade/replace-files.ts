@@ -193,7 +193,7 @@ export async function startNewServer(
     signal,
     AbortSignal.timeout(Math.min(evaluated.stack.timeoutMs ?? settings.timeoutMs, 2 ** 31 - 1)),
   ]);
-  await beginStorageChange(ctx.deps, evaluated, note);
+  await beginStorageChange(ctx.deps, evaluated, { note });
   await ctx
     .runtimeFor(evaluated.stack)
     .startService(withDependentRestarts(evaluated, service), service, { signal: limited, note });
