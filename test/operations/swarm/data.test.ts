@@ -1,12 +1,11 @@
 // Tests backups, restores, drills and purges of Swarm stacks on the simulator: placement, refusals and crashes.
 
-import { cpSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
-import { validateBackupGlobs } from '../../../src/operations/backup/data-locations.ts';
-import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
@@ -220,19 +219,43 @@ it('reads an NFS volume only through a node whose volume points to the share', a
   expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'shared' });
 });
 
-it('reports `backup.hostPaths` at its position', async () => {
-  const world = createWorld();
-  const files = declareShop({ db: pinTo('w1') }, 'backup: { hostPaths: [/srv/shop] }\n');
-  const compose = files['shop/compose.yaml']!.replace('"db:/data"', '"db:/data", "/srv/shop:/srv"');
-  await world.deploy({ ...files, 'shop/compose.yaml': compose });
-  const { stack, snapshot, resolved } = await loadDeployedSubject(
-    world.ctx,
-    world.ctx.deps.store.applied('shop')!,
-    never,
-  );
-  expect(await validateBackupGlobs(world.ctx.deps, stack, snapshot, resolved)).toMatchObject([
-    { code: 'SWARM_KEY_UNSUPPORTED', place: { file: 'shop/stack.yaml', line: 4 } },
-  ]);
+describe('a host folder', () => {
+  async function deployWithFolder(...configured: ConstructorParameters<typeof SwarmDataWorld>) {
+    const world = createWorld(...configured);
+    const root = mkdtempSync(join(tmpdir(), 'windlass-swarm-'));
+    onTestFinished(() => rmSync(root, { recursive: true }));
+    const folder = join(root, 'shop');
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'later'), '');
+    Object.assign(world.ctx.deps.settings, { hostRoots: [root] });
+    await world.deploy({
+      ...declareShop({}, `backup: { hostPaths: [${folder}] }\n`),
+      'shop/compose.yaml': `services:\n  db: { image: "web:1", volumes: ["${folder}:/data"], deploy: ${pinTo('w1')} }\n`,
+    });
+    const archive = await world.backUp();
+    return { world, folder, archive, manifest: (await readArchive(world.ctx.deps.archives!, archive)).manifest };
+  }
+
+  it('is backed up, drilled and restored on the node of its service', async () => {
+    const { world, folder, archive, manifest } = await deployWithFolder();
+    expect(manifest.payloads).toMatchObject([{ kind: 'host', name: folder }]);
+    expect(manifest.swarm?.nodes).toEqual({ [folder]: 'w1' });
+    expect(await world.sim.run(drill(world.ctx, 'shop', { signal: never }))).toMatchObject({ outcome: 'verified' });
+    expect(readdirSync(folder)).toEqual(['later']);
+
+    await world.execute({ kind: 'Restore', stack: 'shop', archive });
+    expect(readdirSync(folder)).toEqual(['content']);
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    expect(world.ctx.deps.state.volume.retained.list()).toMatchObject([{ kind: 'folder', node: CONFIGURED.w1 }]);
+    await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    expect(await world.sim.run(removeExpiredData(world.ctx, never))).toHaveLength(1);
+  });
+
+  it('is uncovered on a node that is not configured', async () => {
+    const { manifest } = await deployWithFolder(['w2']);
+    expect(manifest.payloads).toEqual([]);
+    expect(manifest.mounts).toMatchObject([{ status: 'uncovered', reason: 'node-unknown' }]);
+  });
 });
 
 describe('a restore', () => {
