@@ -25,7 +25,7 @@ export interface RecordedNetwork {
   readonly needsSubnet: boolean;
 }
 
-const SPEC_FIELDS = ['Driver', 'Scope', 'Internal', 'Attachable', 'EnableIPv4', 'EnableIPv6', 'IPAM', 'Labels'];
+const SPEC_FIELDS = ['Driver', 'Scope', 'Internal', 'Attachable', 'EnableIPv6', 'IPAM', 'Labels'];
 /** The cluster assigns it, and another network may have it by then. */
 const ASSIGNED_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
 

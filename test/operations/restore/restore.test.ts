@@ -64,7 +64,7 @@ describe('a fleet secret in a restore', () => {
     const { world, archive } = await reader();
     world.secrets.clear();
     for (const [key, value] of Object.entries(now)) world.secrets.set(key, value);
-    await run(world, await planned(world, { archive }));
+    await run(world, await planned(world, { archive, safety: 'none' }));
     expect(secretsOf(world)).toEqual(after);
     expect(itemOf(world)).toBeUndefined();
   });
@@ -101,7 +101,7 @@ describe('a fleet secret in a restore', () => {
   it('that was missing keeps a value set by the operator after a rollback', async () => {
     const { world, archive } = await reader();
     world.secrets.clear();
-    const plan = await planned(world, { archive });
+    const plan = await planned(world, { archive, safety: 'none' });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     const put = world.secrets.set.bind(world.secrets);
     world.secrets.set = (key) => put(key, 'set by a person since');
@@ -115,13 +115,13 @@ describe('a fleet secret in a restore', () => {
     async (when) => {
       const counting = await reader();
       counting.world.secrets.clear();
-      const counted = await planned(counting.world, { archive: counting.archive });
+      const counted = await planned(counting.world, { archive: counting.archive, safety: 'none' });
       const process = new CrashingProcess();
       counting.world.restart(process);
       await run(counting.world, counted);
       const { world, archive } = await reader();
       world.secrets.clear();
-      const plan = await planned(world, { archive });
+      const plan = await planned(world, { archive, safety: 'none' });
       world.restart(new CrashingProcess(process.callLog.indexOf('vault.put') + 1, when));
       await expect(run(world, plan)).rejects.toThrow('the process');
       expect(secretsOf(world)).toEqual(when === 'before' ? {} : { 'fleet TOKEN': 'old' });
@@ -251,13 +251,13 @@ describe('a restore in place', () => {
     world.mover.folderBytes = mib;
     expect((await faultOf(plan('archive'))).code).toBe('ARCHIVE_NO_SPACE');
     world.mounted.set(directory, disk('a', 3 * mib));
-    // An unreadable revision gives a warning too.
+    // An unreadable revision would fail the backup.
     const { manifest } = await readArchive(archives, archive);
     const checkSpace = async () =>
       (await world.sim.run(checkBackup(ctx, 'shop', { purpose: 'safety', earlier: manifest }, never))).warnings;
     expect(await checkSpace()).toEqual([]);
     ctx.reader.read = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', 'the commit is gone'));
-    expect(await checkSpace()).toEqual([expect.stringMatching(spaceWarning)]);
+    expect((await faultOf(checkSpace())).code).toBe('GIT_OBJECT_MISSING');
   });
 
   it('checks the store disk only if the store is local and the engine disk is not visible', async () => {

@@ -1,7 +1,6 @@
 // Tests backups, restores, drills and purges of Swarm stacks on the simulator: placement, refusals and crashes.
 
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
@@ -222,7 +221,7 @@ it('reads an NFS volume only through a node whose volume points to the share', a
 describe('a host folder', () => {
   async function deployWithFolder(...configured: ConstructorParameters<typeof SwarmDataWorld>) {
     const world = createWorld(...configured);
-    const root = mkdtempSync(join(tmpdir(), 'windlass-swarm-'));
+    const root = mkdtempSync(`${world.sim.dir}-srv-`);
     onTestFinished(() => rmSync(root, { recursive: true }));
     const folder = join(root, 'shop');
     mkdirSync(folder);
