@@ -5,7 +5,7 @@ import { SYSTEM_PATHS } from '../archive/coverage.ts';
 import { findHostPathOf } from '../archive/sealed-path.ts';
 import { Fault } from '../fault.ts';
 import { isWithin } from '../paths.ts';
-import { cleanPath, isNetworkFileSystem } from '../storage/location.ts';
+import { cleanPath, isHostResource, isNetworkFileSystem } from '../storage/location.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
 import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
 import { getDataNodeId, toStartedSpec } from './stopped.ts';
@@ -25,7 +25,7 @@ export const listVolumeMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount &
 /** Sockets, devices and the like are left out, because every node has its own. */
 export const listBindMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount & { readonly Source: string })[] =>
   (ContainerSpec?.Mounts ?? []).flatMap((mount) =>
-    mount.Type === 'bind' && mount.Source && !SYSTEM_PATHS.test(mount.Source)
+    mount.Type === 'bind' && mount.Source && !(SYSTEM_PATHS.test(mount.Source) && isHostResource(mount.Source))
       ? [{ ...mount, Source: cleanPath(mount.Source) }]
       : [],
   );

@@ -121,7 +121,7 @@ const isListedPath = ({ settings }: CaptureInput, path: string): boolean =>
 
 /** Decides about a path of a Swarm stack that is not on exactly one configured node. */
 function classifyUnlocated(input: CaptureInput, { hostPath, location }: MountedPath, fault: Fault): Decision {
-  if (SYSTEM_PATHS.test(hostPath)) return { verdict: null };
+  if (SYSTEM_PATHS.test(hostPath) && !isListedPath(input, location.name)) return { verdict: null };
   if (matchesAnyGlob(input.optOuts, location))
     return { verdict: excluded('excluded', `${location.kind} ${location.name} is excluded`) };
   // An outage must fail the backup, or partial archives would displace the complete ones.
