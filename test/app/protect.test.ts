@@ -10,6 +10,7 @@ import type { Checkout } from '../../src/core/init/checkout.ts';
 import type { Installation } from '../../src/ports/installation.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
+import { pinTo, SwarmDataWorld } from '../sim/swarm-data-world.ts';
 
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
 const call = { signal: never, stop: never, trigger: 'cli', note() {} };
@@ -122,6 +123,28 @@ it('does not cut a database out of the folder around it', async () => {
   await deploy(['uploads', 'uploads/movies', 'uploads/movies/db'].map((name) => `${host}/${name}:/${name}`));
   expect((await protect()).stacks[0]?.sizeBytes).toBe(1000);
   expect(readStack().backup).not.toHaveProperty('volumes');
+});
+
+it('adds no folder whose payload would replace a backed-up one with a link', async () => {
+  symlinkSync(`${host}/movies/db`, `${host}/uploads/db`);
+  await deploy([`${host}/uploads/db:/db`], 'safeUpdates: false');
+  await protect();
+  expect(readRoots()).toEqual([`${host}/movies/db`]);
+  await deploy([`${host}/uploads/db:/db`, `${host}/uploads:/uploads:ro`]);
+  expect(await protect()).toMatchObject({ changes: [], actions: { 'uploads/db': 'back-up', uploads: 'uncovered' } });
+});
+
+it.each([
+  ['sim', 'back-up'],
+  ['w2', 'uncovered'],
+])('covers the folder of a Swarm stack only on a configured node (%s)', async (hostname, action) => {
+  world.dispose();
+  world = new SwarmDataWorld(['w1']);
+  files['shop/stack.yaml'] = `${STACK}runtime: swarm\n`;
+  files['shop/compose.yaml'] =
+    `services: { web: { image: "web:1", volumes: ["${host}/uploads:/up"], deploy: ${pinTo(hostname)} } }\n`;
+  await commit();
+  expect((await protect()).actions).toEqual({ uploads: action });
 });
 
 it('keeps what the settings say', async () => {

@@ -42,7 +42,10 @@ export function proposeSettings(
   const select = (change: Decision['change']) => places.filter((place) => decisions.get(place)?.change === change);
   const [included, excluded] = [select('include'), select('exclude')];
   const held = places.filter(
-    (place) => included.includes(place) || (place.verdict.status === 'captured' && !excluded.includes(place)),
+    (place) =>
+      included.includes(place) ||
+      place.verdict.reason === 'missing' ||
+      (place.verdict.status === 'captured' && !excluded.includes(place)),
   );
   const unlisted = included.filter(({ verdict }) => verdict.reason === 'not-included');
   const hostPaths = unlisted.flatMap(({ type, source }) => (type === 'external-volume' ? [] : source));

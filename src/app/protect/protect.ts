@@ -223,7 +223,8 @@ async function allowRoots(
   const edits = extendList(['archives', 'hostRoots'], config?.archives?.hostRoots, outermost);
   const after = editYaml(path, text, edits);
   requireValid('Controller', path, after);
-  return [{ path, before: text, after, edits }];
+  // The user confirms the new roots, which would be lost among the present ones.
+  return [{ path, before: text, after, edits: extendList(['archives', 'hostRoots'], [], outermost) }];
 }
 
 const toChange = ({ path, edits }: EditedFile): FileChange => ({

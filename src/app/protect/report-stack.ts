@@ -62,9 +62,10 @@ export async function reportStack(
         action: 'uncovered',
         reason: decision?.change === 'refuse' ? decision.reason : `${verdict.detail}; ${verdict.help}`,
       };
+    if (verdict.reason === 'missing') return { ...row, sizeBytes: 0, action: 'back-up', reason: 'once it exists' };
     if (verdict.status === 'excluded') {
       const why = isDispensable(kind) ? DISPENSABLE[kind] : 'the settings exclude it';
-      return { ...row, action: 'leave-out', reason: verdict.reason === 'excluded' ? why : verdict.detail };
+      return { ...row, action: 'leave-out', reason: why };
     }
     if (obstacle !== null) return { ...row, action: 'uncovered', reason: obstacle };
     const dump = dumped.find(({ folder }) => folder.source === source);

@@ -14,6 +14,8 @@ import { cleanPath, isNetworkFileSystem, readBacking } from '../../core/storage/
 import type { DataLocation } from '../../operations/backup/capture/data-location.ts';
 import { findHostPathObstacle, getNodePaths } from '../../operations/backup/capture/host-roots.ts';
 import type { NextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { locateVolumes } from '../../operations/runtime/swarm/locate-volumes.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 
 const MEASURE_TIMEOUT_MS = 60_000;
@@ -33,10 +35,22 @@ export interface SurveyInput {
   readonly signal: AbortSignal;
 }
 
+/** `deps` are those of the node that has the data. */
+type OnNode = SurveyInput & Pick<OperationContext, 'deps'>;
+
 export async function surveyPlaces(input: SurveyInput): Promise<readonly Place[]> {
+  const { capture, dataCtx, subject } = input.next;
+  const { desired } = subject.resolved;
+  const inSwarm = desired.swarm && (await locateVolumes(dataCtx.unrouted, desired, input.signal)).volumes;
+  const findHolder = (source: string): OperationContext | Fault => {
+    if (!inSwarm) return dataCtx;
+    const found = inSwarm.get(source) ?? new Fault('PAYLOAD_MISSING', `the Swarm node of ${source} is not known`);
+    return found instanceof Fault ? found : found.holder;
+  };
   const places: Place[] = [];
-  for (const data of input.next.capture.locations)
-    if (data.verdict && mayHoldData(input, data)) places.push(await surveyPlace(input, data, data.verdict));
+  for (const data of capture.locations)
+    if (data.verdict && mayHoldData(input, data))
+      places.push(await surveyPlace(input, findHolder(data.source), data, data.verdict));
   return places;
 }
 
@@ -58,9 +72,15 @@ function mayHoldData({ model }: SurveyInput, { type, source, mounts, verdict, ca
   );
 }
 
-async function surveyPlace(input: SurveyInput, data: DataLocation, verdict: Verdict): Promise<Place> {
+async function surveyPlace(
+  input: SurveyInput,
+  holder: OperationContext | Fault,
+  data: DataLocation,
+  verdict: Verdict,
+): Promise<Place> {
   const { next, model, neighbours, signal } = input;
-  const { deps } = next.dataCtx;
+  const { deps } = holder instanceof Fault ? next.dataCtx : holder;
+  const onNode = { ...input, deps };
   const { type, location, source } = data;
   const signs = {
     ...readSigns(model, data),
@@ -75,11 +95,12 @@ async function surveyPlace(input: SurveyInput, data: DataLocation, verdict: Verd
     ),
   };
   if (known.kind === 'system') return known;
+  if (holder instanceof Fault) return { ...known, obstacle: holder.message };
   try {
-    const { read, isShare } = await locate(input, data);
+    const { read, isShare } = await locate(onNode, data);
     const realPath = read.kind === 'volume' ? source : read.path;
     if (type === 'host-path' && belongsToHost(realPath)) return { ...known, realPath, kind: 'system' };
-    const files = read.kind === 'folder' ? await sampleFiles(input, source, realPath) : [];
+    const files = read.kind === 'folder' ? await sampleFiles(onNode, source, realPath) : [];
     const kind = classifyPlace({ ...signs, isShare, files, isFile: read.kind === 'file' });
     const isWanted = verdict.status !== 'excluded' && (known.isListed || !isDispensable(kind));
     const refusal =
@@ -92,11 +113,11 @@ async function surveyPlace(input: SurveyInput, data: DataLocation, verdict: Verd
     if (needsRoot && settingsPath && isWithin(settingsPath, realPath))
       return { ...place, obstacle: `it holds ${settingsPath}; mount a folder that holds only the data of the stack` };
     const exclude = data.capture?.exclude ?? [];
-    const unreadable = isWanted && (await next.payloads?.findReadObstacle?.(read, { signal, exclude }));
+    const unreadable = isWanted && (await deps.payloads?.findReadObstacle?.(read, { signal, exclude }));
     return {
       ...place,
       obstacle: unreadable ? `${unreadable}; run Windlass as root, or set \`archives.helperImage\`` : null,
-      sizeBytes: await measure(input, read, isWanted ? MEASURE_TIMEOUT_MS : GLANCE_TIMEOUT_MS),
+      sizeBytes: await measure(onNode, read, isWanted ? MEASURE_TIMEOUT_MS : GLANCE_TIMEOUT_MS),
     };
   } catch (error) {
     if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
@@ -110,12 +131,12 @@ const isListed = (settings: BackupConfig, { type, source, location }: DataLocati
   (type !== 'host-path' && matchesAnyGlob(settings.volumes?.include ?? [], location));
 
 async function locate(
-  { next: { capture, dataCtx, payloads }, signal }: SurveyInput,
+  { next: { capture }, deps, signal }: OnNode,
   { source }: DataLocation,
 ): Promise<{ readonly read: PayloadSource; readonly isShare: boolean }> {
-  const paths = await getNodePaths(dataCtx.deps);
+  const paths = await getNodePaths(deps);
   const isOnShare = async (folder: string): Promise<boolean> => {
-    const type = (await payloads?.findDisk({ folder }, signal))?.fileSystem ?? '';
+    const type = (await deps.payloads?.findDisk({ folder }, signal))?.fileSystem ?? '';
     return isNetworkFileSystem(type) || REMOTE_STORAGE.test(type);
   };
   if (!source.startsWith('/')) {
@@ -138,7 +159,7 @@ async function locate(
 
 /** Skips the folders that are mounted by themselves, because each of them gets its own decision. */
 async function sampleFiles(
-  { next, neighbours }: SurveyInput,
+  { next, neighbours, deps }: OnNode,
   source: string,
   realPath: string,
 ): Promise<readonly string[]> {
@@ -147,20 +168,20 @@ async function sampleFiles(
   );
   const files: string[] = [];
   let entries = 0;
-  for await (const { kind, path } of (await getNodePaths(next.dataCtx.deps)).walk(realPath)) {
+  for await (const { kind, path } of (await getNodePaths(deps)).walk(realPath)) {
     if (kind === 'file' && !inner.some((folder) => isWithin(join(source, path), folder))) files.push(path);
     if (++entries === MAX_SAMPLED_ENTRIES) break;
   }
   return files;
 }
 
-async function measure({ next, signal }: SurveyInput, read: PayloadSource, timeoutMs: number): Promise<number | null> {
+async function measure({ deps, signal }: OnNode, read: PayloadSource, timeoutMs: number): Promise<number | null> {
   const timeout = AbortSignal.timeout(timeoutMs);
   const limited = AbortSignal.any([signal, timeout]);
   try {
-    const measured = (await next.payloads?.measureData(read, limited)) ?? null;
+    const measured = (await deps.payloads?.measureData(read, limited)) ?? null;
     if (measured !== null || read.kind !== 'volume') return measured;
-    return (await next.payloads?.volumeSizeBytes(read.name, limited)) ?? null;
+    return (await deps.payloads?.volumeSizeBytes(read.name, limited)) ?? null;
   } catch (error) {
     if (signal.aborted || !(timeout.aborted || error instanceof Fault)) throw error;
     return null;

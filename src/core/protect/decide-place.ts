@@ -84,6 +84,13 @@ const describeName = ({ isSecret, kind }: Place): string =>
   }`;
 
 function findRefusal({ obstacle, needsRoot, source, realPath }: Place, context: PlaceContext): string | null {
+  // The mounts inside a folder become a part of its payload, which follows no link and skips excluded folders whole.
+  const inner = context.places.filter((other) => isStrictlyWithin(other.source, source));
+  const isCutOff = (place: Place): boolean =>
+    !isStrictlyWithin(place.realPath, realPath) ||
+    inner.some((other) => other.verdict.status === 'excluded' && isStrictlyWithin(place.source, other.source));
+  const lost = inner.find((other) => other.verdict.status === 'captured' && isCutOff(other));
+  if (lost) return `backing it up would drop ${lost.source} from the archives; mount the two side by side`;
   if (obstacle !== null || !needsRoot) return obstacle;
   if (isSystemFolder(source) || isSystemFolder(realPath))
     return `${realPath} is a system folder; add it to \`archives.hostRoots\` yourself, or to \`backup.volumes.exclude\``;

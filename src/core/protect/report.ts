@@ -41,7 +41,7 @@ export interface StoreRoom {
 export interface FileChange {
   /** Relative to the checkout's root. That of windlass.yaml is absolute. */
   readonly path: string;
-  /** The new values by their dotted keys. */
+  /** The new values by their dotted keys. Of the roots, only the added ones are listed. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
