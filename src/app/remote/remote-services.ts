@@ -121,11 +121,16 @@ export async function connectServices(
         const body = { to, digest: plan.digest, ...(hold && { hold }) };
         return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
       },
-      async reconcile({ stacks = [], wait, timeoutMs, failFast, checkImages }, call) {
+      async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages }, call) {
         // An older controller refuses parameters that it does not know.
         const body = checkImages ? { checkImages } : {};
-        for (const stack of stacks.length > 0 ? stacks : [undefined])
-          await client.call({ method: 'POST', path: below(stack, 'reconcile'), body }, call.stop, call.note);
+        // Only after its fetch does the controller know the node of a new stack.
+        const stacks: string[] = [];
+        for (const stack of named.length > 0 ? named : [undefined]) {
+          const trigger = { method: 'POST', path: below(stack, 'reconcile'), body } as const;
+          const queued = (await client.call<{ stacks: string[] }>(trigger, call.stop, call.note)).stacks;
+          stacks.push(...(stack !== undefined && queued.includes(stack) ? [stack] : queued));
+        }
         call.note('reconcile triggered on the controller');
         if (!wait) return { result: { by: 'controller', stacks }, details: null };
         const query = { stack: stacks, timeoutMs, ...body, ...(failFast && { failFast }) };

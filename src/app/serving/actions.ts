@@ -1,6 +1,6 @@
 // What an operator may do through the controller's API, and the record of it.
 
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
@@ -49,6 +49,16 @@ export async function triggerController(
         throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
   });
   return { by: 'controller', stacks };
+}
+
+/** Has the controller fetch if its last fetch lacks the stack, which a push may just have added. Returns whether it did. */
+export async function fetchIfUnknown(
+  ctx: OperationContext,
+  { stack }: StackInput,
+  { trigger }: Call,
+): Promise<boolean> {
+  const isKnown = await requireStack(ctx, stack).then(() => true, ignoreCodes('NOT_FOUND'));
+  return !isKnown && triggerReconcile(ctx, FLEET, true, ACKNOWLEDGE_TIMEOUT_MS, trigger);
 }
 
 /** Restores, recoveries and moves set holds of the kind `held`, and a token must not undo what a signed request decided. */

@@ -9,7 +9,7 @@ import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '..
 import { expose } from '../expose.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
-import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
+import { fetchIfUnknown, recordAction, resumeKeepingData, triggerController } from './actions.ts';
 import { planServedRollback, requestRollback } from './rollback.ts';
 import { createSessionStore } from './sessions.ts';
 import { SummaryCache } from './summary-cache.ts';
@@ -27,6 +27,7 @@ export function createServingService(ctx: OperationContext) {
     summaries: new SummaryCache(ctx),
     requireStack: expose(ctx, requireStack),
     recordAction: expose(ctx, recordAction),
+    fetchIfUnknown: expose(ctx, fetchIfUnknown),
     triggerController: expose(ctx, triggerController),
     waitUntilReady: expose(ctx, waitUntilReadyAtLastFetch),
     /** Works only on the `App` that runs the controller. */

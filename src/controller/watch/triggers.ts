@@ -1,5 +1,6 @@
 // Queues the reconciles that other processes ask for.
 
+import { FLEET } from '../../core/state/stack-id.ts';
 import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import { resetOneShotAttempts } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import type { ReconcileTrigger } from '../../state/records/reconcile-trigger.ts';
@@ -29,9 +30,9 @@ export async function watchTriggers(
       reporter.logInternalError('reading reconcile triggers', error);
     }
     for (const trigger of triggers) {
-      if (trigger.fetch) await refresh('nudge');
+      if (trigger.fetch) await refresh(trigger.by ?? 'nudge');
       const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
-      for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
+      for (const name of trigger.stack === '' ? declared : trigger.stack === FLEET ? [] : [trigger.stack]) {
         // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
         if (trigger.fetch) resetOneShotAttempts(deps, name);
         // The status keeps a failure during its retry, and `wait` must not take it for the answer to this trigger.

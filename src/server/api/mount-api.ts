@@ -51,8 +51,10 @@ class Api {
   }
 
   async respond(route: Route, http: RequestContext): Promise<Response> {
-    const request = await this.#readRequest(route, http);
-    if (route.method !== 'GET') requirePermission(request.caller, getRole(route), request.stacks);
+    let request = await this.#readRequest(route, http);
+    // After the fetch, the address may stand for other stacks, so the permission is checked again too.
+    if (route.takesNewStack && (await this.#app.serving.fetchIfUnknown({ stack: request.stack }, request.call)))
+      request = await this.#readRequest(route, http);
     if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
     if (route.method === 'POST' && http.req.header('Accept')?.includes('text/event-stream'))
       try {
@@ -110,6 +112,7 @@ class Api {
       id === undefined || route.address === 'unresolved' ? [] : await this.#resolveAddress(id, route.address);
     const [stack = ''] = stacks;
     const caller = http.get('caller');
+    if (route.method !== 'GET') requirePermission(caller, getRole(route), stacks);
     const note = (message: string): void => {
       if (route.method === 'POST') log({ level: 'info', message, ...(stack !== '' && { stack }) });
     };

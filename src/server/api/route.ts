@@ -51,6 +51,8 @@ interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters,
   readonly method: 'GET' | 'POST';
   /** The least role for a POST. By default, `operator`. */
   readonly role?: 'reconciler';
+  /** Set for a POST that fetches anyway, and so also takes a stack that was pushed since the last fetch. */
+  readonly takesNewStack?: true;
   /** Below `/api/v1`, with parameters in braces. The first route that matches is used. */
   readonly path: string;
   readonly summary: string;

@@ -27,6 +27,7 @@ export const ACTION_ROUTES: readonly Route[] = [
     role: 'reconciler',
     summary: 'Fetch the source and reconcile one stack, like `windlass reconcile STACK`',
     address: { alsoIn: 'git', selectsCopies: true },
+    takesNewStack: true,
     body: { checkImages },
     action: nameReconcile,
     handle: ({ app, stacks, body, call }) => app.serving.triggerController({ stacks, ...body }, call),

@@ -2,7 +2,7 @@
 
 export interface ReconcileTrigger {
   readonly id: string;
-  /** The stack to reconcile, or '' for all stacks. */
+  /** The stack to reconcile, '' for all stacks, or `@fleet` for only the fetch. */
   readonly stack: string;
   readonly fetch: boolean;
   readonly atMs: number;

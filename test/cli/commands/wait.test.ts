@@ -77,6 +77,17 @@ it('ends at the first failure, also for a stack that waits for the failed one an
   expect((await run(`wait staging --revision ${commit} --fail-fast`)).err).toContain('superseded');
 });
 
+it('reconciles a stack through the server that the controller has not fetched yet', async () => {
+  const fetched = vi.spyOn(sim.source, 'tip').mockResolvedValue(sim.source.head);
+  const commit = sim.source.push(release('preview', '2'));
+  vi.spyOn(sim.source, 'fetch').mockImplementation(async () => {
+    fetched.mockResolvedValue(commit);
+    return commit;
+  });
+  expect((await runRemotely('reconcile preview --wait')).out).toBe('preview: Ready\n');
+  expect((await runRemotely('reconcile absent')).code).toBe(3);
+});
+
 it('does not answer a new reconcile with the failure of the one before', async () => {
   const pull = vi.spyOn(sim.deps.engine, 'pull').mockRejectedValue(new Fault('IMAGE_PULL_FAILED', '503'));
   sim.source.push(release('staging', '2'));
