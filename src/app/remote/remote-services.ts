@@ -1,5 +1,7 @@
 // The shared services of a remote controller. Each method is a request to its API, and holds no rule of its own.
+
 import { Fault, ignoreCodes } from '../../core/fault.ts';
+import { formatStackAddress } from '../../core/state/stack-address.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
@@ -43,6 +45,12 @@ export async function connectServices(
   const getList = async <Item>(path: readonly string[], limit: number, query: Query = {}): Promise<Item[]> =>
     (await get<Item[]>(path, { ...query, limit: Math.max(limit, 1) })).slice(0, limit);
   const listEvents = ({ stack, limit }: HistoryInput): Promise<StackEvent[]> => getList(['events'], limit, { stack });
+  // The ID of a local stack is a bare name, which also selects its copies. One that the controller has yet to fetch stays
+  // bare, because its node is unknown.
+  const toExactAddress = async (id: string): Promise<string> => {
+    const matches = await get<string[]>(['cli', 'addresses', id], { alsoIn: 'git' }).catch(ignoreCodes('USAGE'));
+    return matches?.[0] === id ? id : formatStackAddress(id);
+  };
 
   const session = await get<{ readonly nowMs?: unknown } | null>(['session']);
   if (typeof session?.nowMs !== 'number')
@@ -124,12 +132,14 @@ export async function connectServices(
       async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages }, call) {
         // An older controller refuses parameters that it does not know.
         const body = checkImages ? { checkImages } : {};
-        // Only after its fetch does the controller know the node of a new stack.
         const stacks: string[] = [];
         for (const stack of named.length > 0 ? named : [undefined]) {
-          const trigger = { method: 'POST', path: below(stack, 'reconcile'), body } as const;
-          const queued = (await client.call<{ stacks: string[] }>(trigger, call.stop, call.note)).stacks;
-          stacks.push(...(stack !== undefined && queued.includes(stack) ? [stack] : queued));
+          const trigger = {
+            method: 'POST',
+            path: below(stack && (await toExactAddress(stack)), 'reconcile'),
+            body,
+          } as const;
+          stacks.push(...(await client.call<{ stacks: string[] }>(trigger, call.stop, call.note)).stacks);
         }
         call.note('reconcile triggered on the controller');
         if (!wait) return { result: { by: 'controller', stacks }, details: null };
