@@ -36,7 +36,7 @@ describe('help', () => {
 
   it('for reconcile shows that it needs a stack or --all and evaluates requests', async () => {
     const { out } = await windlass(null, ['reconcile', '--help']);
-    expect(out).toMatch(/usage: +windlass reconcile STACK \| --all/);
+    expect(out).toMatch(/usage: +windlass reconcile STACK… \| --all/);
     expect(out).toMatch(/evaluates requests/);
   });
 
