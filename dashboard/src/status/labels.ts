@@ -30,7 +30,8 @@ export function formatReason(reason: string): string {
 const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^api:(.+)/, 'requested by $1'],
   [/^cli:(.+)/, 'run by $1'],
-  [/^(?:cli|nudge|prune)$/, 'from the command line'],
+  [/^(?:cli|prune)$/, 'from the command line'],
+  [/^nudge$/, 'requested by an operator'],
   [/^rollback$/, 'after a failed deploy'],
   [/^new image$/, 'for a new image'],
   [/^webhook$/, 'after a push, by webhook'],
@@ -45,7 +46,8 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^schedule$/, 'on schedule'],
   [/^start$/, 'when the controller started'],
   [/^engine connected$/, 'when Docker was reachable again'],
-  [/^(?:engine|swarm|health)\b.*/, 'after a container changed'],
+  [/^(container|network|volume|service|node|config|secret) .+/, 'after a $1 changed'],
+  [/^(?:engine|swarm|health|image)\b.*/, 'after a change in Docker'],
 ];
 
 /** A run may have several triggers. The first in the table explains it best. */

@@ -68,13 +68,15 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
   const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
   const declared = stacks?.get(stack);
+  const problem = findProblem(stack, readConditions(stack), store.attempt(stack)?.lastFault?.code);
+  const isHeldBack = problem?.reason === 'RolledBack' && deps.state.stack.rollbacks.get(stack)?.isHeld;
   return {
     stack,
     commit,
     change,
     pendingChange: newest?.id === change?.id ? null : newest,
     imageChanges: listImageChanges(deps, stack),
-    problem: findProblem(stack, readConditions(stack), store.attempt(stack)?.lastFault?.code),
+    problem: isHeldBack ? { ...problem, help: `fix the stack in git, then run \`windlass resume ${stack}\`` } : problem,
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks
       ? [...stacks.values()].flatMap((other) => {

@@ -64,7 +64,7 @@ function ProblemBanner({
       action={tab && <BannerLink href={stackHref(stack, tab)}>Show {tab}</BannerLink>}
     >
       <div>
-        {shortenIds(message)} {/* A screen reader would read the alert again whenever the age changes. */}
+        <Message text={message} /> {/* A screen reader would read the alert again whenever the age changes. */}
         <span className="dimmed" aria-live="off">
           (<RelativeTime ms={sinceMs} />)
         </span>
