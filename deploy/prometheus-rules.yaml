@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} is unreachable
 
+      - alert: WindlassDiskLow
+        expr: windlass_disk_free_bytes < 0.1 * windlass_disk_size_bytes
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.disk }} {{ $labels.name }} is nearly full; run `windlass doctor`
+
       # The status and reason are dropped, because a change of either would restart the wait. An unreachable node has
       # its own alert, and a change that waits for its deploy window is no failure.
       - alert: WindlassStackNotReady

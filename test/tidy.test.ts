@@ -96,6 +96,7 @@ const CONFINED: Record<string, readonly string[]> = {
  */
 const SYNCHRONOUS_FILE_CALLS = {
   'in the state directory, or on its disk': [
+    'adapters/disks/local-disk.ts',
     'adapters/files/file-drift.ts',
     'adapters/files/folder-entries.ts',
     'adapters/files/fsync-directory.ts',

@@ -29,6 +29,7 @@ import type { HeartbeatMonitor, Receiver } from '../ports/receiver.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
+import { openDisks } from './disks.ts';
 import { openInstallation } from './installation.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
 import { type OpenNodes, openNodes } from './nodes.ts';
@@ -93,6 +94,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     net: { http: sendHttpRequest, lookup: lookupDnsRecords },
     archives,
     installation,
+    disks: openDisks(stateDir, options.archives ?? {}, archives, nodes.disks),
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
     pullRequestMirror,
@@ -121,6 +123,9 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       ...(options.hostAccess && { hostAccess: options.hostAccess }),
       ...(options.rehearsals && { rehearsals: options.rehearsals }),
       ...(options.rehearsesPullRequests && { rehearsesPullRequests: true }),
+      helperImages: [options.archives, ...Object.values(options.engines ?? {})].flatMap(
+        (part) => part?.helperImage ?? [],
+      ),
       ...(options.removesPulledImages && { removesPulledImages: true }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),

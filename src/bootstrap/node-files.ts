@@ -1,6 +1,9 @@
 // Creates the ports for a node's files, and the helper containers that reach the files of another host.
+
+import { openEngineDisk } from '../adapters/disks/engine-disk.ts';
 import { openApiClient } from '../adapters/docker/api/client.ts';
 import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
+import { createLayoutReader, type EngineLayout } from '../adapters/docker/engine-layout.ts';
 import { FileSystemProbe } from '../adapters/docker/file-system-probe.ts';
 import { HelperContainers } from '../adapters/docker/helper/helper-containers.ts';
 import { HelperImage } from '../adapters/docker/helper/helper-image.ts';
@@ -9,9 +12,11 @@ import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../adapters/files/project-folder.ts';
 import { RemoteNode } from '../adapters/files/remote/remote-node.ts';
 import { routeFilePorts } from '../adapters/files/remote/route-ports.ts';
+import type { HelperAccess } from '../adapters/files/remote/unprivileged-ports.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run } from '../adapters/process/run.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
+import type { EngineDisk } from '../ports/disks.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
 import type { DependencyOptions } from './options.ts';
@@ -21,6 +26,8 @@ const LIMITS = { deadlineMs: 30_000, maxBytes: 4 * 1024 * 1024, maxSockets: 8 };
 export interface NodeFiles {
   readonly ports: Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles' | 'sharesFileSystem'>;
   readonly helpers: HelperContainers;
+  readonly disk: EngineDisk;
+  readLayout(): Promise<EngineLayout>;
   /** Makes the next check for drift read the node's files again. */
   discardSnapshot(): void;
   close(): Promise<void>;
@@ -53,10 +60,28 @@ export function openNodeFiles(
     ]),
   };
   const remote = new RemoteNode({ node, helpers, stateDir, listTracked: () => listTrackedPaths?.(node) ?? [] });
+  const readLayout = createLayoutReader(client);
+  const ownUser = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+  const helper: HelperAccess = {
+    // Commands such as `validate` work while the engine is down.
+    isAvailable: () =>
+      probe
+        .isShared()
+        .then((isShared) => isShared && image.isAvailable())
+        .catch(() => false),
+    readOwnUser: async () => ((await readLayout()).isRootless ? { uid: 0, gid: 0 } : ownUser),
+  };
   return {
+    readLayout,
+    disk: openEngineDisk(client, remote.reader, readLayout, () => probe.isSharedFor('read')),
     discardSnapshot: () => remote.snapshot.discard(),
     ports: {
-      ...routeFilePorts(local, remote, (access) => probe.isSharedFor(access), nodeOverlay),
+      ...routeFilePorts(local, remote, {
+        isShared: (access) => probe.isSharedFor(access),
+        readOwnerBase: async () => (await readLayout()).ownerBase,
+        helper: ownUser.uid === 0 ? null : helper,
+        nodeOverlay,
+      }),
       sharesFileSystem: () => probe.isShared(),
     },
     helpers,

@@ -9,6 +9,7 @@ import { openPayloads } from '../adapters/payload/payloads.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { EngineDisk } from '../ports/disks.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { OWNER } from './lease-owner.ts';
 import { type NodeDirectories, openNodeFiles } from './node-files.ts';
@@ -16,6 +17,7 @@ import type { DependencyOptions } from './options.ts';
 
 export interface OpenNode {
   readonly ports: NodePorts;
+  readonly disk: EngineDisk;
   checkSharedPaths(): Promise<void>;
   close(): Promise<void>;
 }
@@ -36,7 +38,11 @@ export function openNode(
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
-  const node = { name, helpers: nodeFiles.helpers, sharesFileSystem: nodeFiles.ports.sharesFileSystem };
+  const node = {
+    helpers: nodeFiles.helpers,
+    readLayout: nodeFiles.readLayout,
+    sharesFileSystem: nodeFiles.ports.sharesFileSystem,
+  };
   const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, node, owner: OWNER });
   const checkSharedPaths = createSharedPathCheck(host, {
     ...directories,
@@ -62,6 +68,7 @@ export function openNode(
       payloads,
       ...nodeFiles.ports,
     },
+    disk: nodeFiles.disk,
     checkSharedPaths,
     async close() {
       swarm.close();

@@ -5,6 +5,7 @@ import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import type { Route } from '../adapters/docker/api/route.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { EngineDisk } from '../ports/disks.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { EngineIdentity, NodeConnection } from '../ports/node-connection.ts';
 import type { ClusterCheck } from '../ports/swarm.ts';
@@ -16,6 +17,7 @@ import type { DependencyOptions, NodeOptions } from './options.ts';
 export interface OpenNodes {
   readonly local: OpenNode;
   readonly ports: ReadonlyMap<string, NodePorts>;
+  readonly disks: ReadonlyMap<string, EngineDisk>;
   readonly connections: ReadonlyMap<string, NodeConnection>;
   close(): Promise<void>;
 }
@@ -29,6 +31,7 @@ export function openNodes(
   createClusterCheck: (node: string) => ClusterCheck,
 ): OpenNodes {
   const ports = new Map<string, NodePorts>();
+  const disks = new Map<string, EngineDisk>();
   const connections = new Map<string, NodeConnection>();
   const closers: (() => Promise<void>)[] = [];
 
@@ -59,6 +62,7 @@ export function openNodes(
     const managers = { otherManagers, cluster: createClusterCheck(name) };
     const node = openNode(name, connection.host, options, directories, clock, managers);
     ports.set(name, node.ports);
+    disks.set(name, node.disk);
     connections.set(name, {
       address: route.address,
       isConfigured,
@@ -78,6 +82,7 @@ export function openNodes(
   return {
     local,
     ports,
+    disks,
     connections,
     async close() {
       await Promise.all(closers.map((close) => close()));

@@ -113,6 +113,8 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   EngineChanged: "another engine answers at the node's address, so nothing is changed until `windlass nodes accept`",
   EngineDuplicate: "the node's engine has the same ID as that of another node, so nothing is changed on it",
   EngineUnreachable: "the Docker engine is unreachable, so the stack's state is unknown and nothing is changed",
+  DiskFull:
+    'The disk of the state directory is full, so the stored status may be out of date. Run `windlass doctor` to see what takes the space.',
   SourceUnreachable: 'the repository cannot be fetched; the last good commit keeps running',
   ImageMissing: 'an image is not on the engine and cannot be pulled',
   BuildFailed: 'an image cannot be built',

@@ -1,4 +1,5 @@
 // What a controller knows only in memory about its own work, for metrics.
+import type { DiskReading } from '../operations/nodes/disk-readings.ts';
 
 export interface ControllerActivity {
   /** The stacks that wait for a worker. Those that wait for a retry do not count. */
@@ -6,6 +7,7 @@ export interface ControllerActivity {
   readonly running: number;
   /** Whether the last fetch succeeded. */
   readonly isSourceReachable: boolean;
+  readonly disks: readonly DiskReading[];
   readonly nodes: readonly { readonly node: string; readonly isReachable: boolean }[];
 }
 

@@ -23,6 +23,7 @@ import { ActiveDeploys } from './active-deploys.ts';
 import { ActiveRevision } from './active-revision.ts';
 import type { ControllerActivity, WorkTiming } from './activity.ts';
 import { DependencyGate } from './dependency-gate.ts';
+import { DiskWatch } from './disk-watch.ts';
 import { FleetStatus } from './fleet-status.ts';
 import { HeadStart } from './head-start.ts';
 import { Heartbeat } from './heartbeat.ts';
@@ -84,6 +85,7 @@ export class Controller {
   readonly #source: SourceReconciler;
   readonly #scheduler: Scheduler;
   readonly #replication: Replication;
+  readonly #disks: DiskWatch;
   readonly #status: StatusPublisher;
   readonly #selfBackup: SelfBackupSchedule;
   readonly #stop = new AbortController();
@@ -156,6 +158,7 @@ export class Controller {
     const emit = reporter.emit.bind(reporter);
     this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
     this.#scheduler = new Scheduler(scope, this.#nodes, log, refresh);
+    this.#disks = new DiskWatch(scope);
     this.#status = new StatusPublisher(scope);
   }
 
@@ -189,6 +192,7 @@ export class Controller {
           await this.#startRecovery();
           await pass.run();
         } finally {
+          if (notifier) await this.#disks.measureOnce();
           await notifier?.runOnce();
         }
         await this.#createHeartbeat()?.beat();
@@ -239,6 +243,7 @@ export class Controller {
     const { deps } = this.#scope;
     const { source, clock, archives } = deps;
     const notifier = await this.#createNotifier();
+    this.#loops.push(this.#disks.watch());
     if (notifier) this.#loops.push(notifier.watch());
     await this.#startRecovery();
     const { pollMs, schedule } = this.#options;
@@ -296,7 +301,12 @@ export class Controller {
     if (receivers.length === 0 && state.notify.cursor.get() === null) return null;
     const { Notifier } = await import('./notifications/notifier.ts');
     const { pollMs } = this.#options;
-    return new Notifier(this.#scope, { nodes: this.#nodes, pollMs, isSinglePass: this.#isSinglePass });
+    return new Notifier(this.#scope, {
+      nodes: this.#nodes,
+      disks: this.#disks,
+      pollMs,
+      isSinglePass: this.#isSinglePass,
+    });
   }
 
   #createHeartbeat(): Heartbeat | undefined {
@@ -362,6 +372,7 @@ export class Controller {
     const nodes = listNodesInUse(ctx, revision.snapshot?.fleet);
     return {
       ...queue.count(),
+      disks: this.#disks.readings,
       isSourceReachable: this.#source.isReachable,
       nodes: nodes.map((node) => ({ node, isReachable: this.#nodes.isReachable(node) })),
     };

@@ -403,7 +403,7 @@ export const FAULTS = {
   },
   PAYLOAD_NO_WAY: {
     retry: 'manual',
-    help: 'run the controller as root on the Docker host, or pull an image with GNU tar and set it as `archives.helperImage` in windlass.yaml',
+    help: 'give the Docker engine access to the data; if a helper image is missing, pull one such as debian:stable-slim and name it in `nodes.NAME.helperImage` in windlass.yaml',
   },
   SWARM_NODE_UNKNOWN: {
     retry: 'manual',

@@ -5,6 +5,7 @@ import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { RehearsalLimits } from '../core/status/rehearsal.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { Disks } from '../ports/disks.ts';
 import type { Forge } from '../ports/forge.ts';
 import type { Installation } from '../ports/installation.ts';
 import type { Net } from '../ports/net.ts';
@@ -51,6 +52,8 @@ export interface Settings {
   readonly rehearsals?: RehearsalLimits;
   /** Whether the controller rehearses the pull requests that only bump images. */
   readonly rehearsesPullRequests?: boolean;
+  /** The helper images that the settings name. */
+  readonly helperImages?: readonly string[];
   /** Whether the images that Windlass pulled are removed once nothing needs them. */
   readonly removesPulledImages?: boolean;
   /** The host folders in which backups may read and restores may write. Default: none. */
@@ -101,6 +104,8 @@ export interface Dependencies extends NodePorts {
   readonly heartbeat?: HeartbeatMonitor;
   /** What the controller's own backup reads and writes. Absent if the host is simulated. */
   readonly installation?: Installation;
+  /** Absent if the host is simulated. */
+  readonly disks?: Disks;
   /** Set for the work on the copies of a drill or rehearsal, which publishes no events and marks its runs. */
   readonly isCopy?: true;
   readonly settings: Settings;

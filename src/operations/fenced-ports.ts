@@ -45,7 +45,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
           'measureData',
           'findReadObstacle',
           'findWriteObstacle',
-          'findOwnerLimit',
+          'assertReadable',
           'close',
         ],
       }),

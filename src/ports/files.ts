@@ -50,6 +50,8 @@ export interface ChangedFile {
 export interface NumericUser {
   readonly uid: number;
   readonly gid: number | null;
+  /** Set for `userns_mode: host`, whose IDs no engine remaps. */
+  readonly isOnHost?: true;
 }
 
 /** The source of a bind mount, relative to the project folder. It stays when its last tracked file is removed. */

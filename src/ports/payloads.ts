@@ -34,7 +34,7 @@ export type NewVolume = Extract<PayloadTarget, { kind: 'volume' }>;
 /** The fields of a payload record that are known before its blob is stored. */
 export type PayloadFacts = Pick<
   PayloadRecord,
-  'plainDigest' | 'plainBytes' | 'contentBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
+  'plainDigest' | 'plainBytes' | 'contentBytes' | 'entries' | 'root' | 'ownerBase' | 'way' | 'notCaptured'
 >;
 
 export interface PayloadReading {
@@ -103,7 +103,7 @@ export interface WritePayloadOptions {
   readonly onProgress?: (pass: 'checking' | 'writing' | 'verifying', doneBytes: number) => void;
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
-    Partial<Pick<PayloadRecord, 'format'>>;
+    Partial<Pick<PayloadRecord, 'format' | 'ownerBase'>>;
   /**
    * Called before the target is filled, and before a failed write removes it. It throws if another process may have
    * created its own target of that name since, which is then left alone.
@@ -145,16 +145,7 @@ export interface Disk {
   readonly fileSystem?: string | undefined;
 }
 
-/** The owners that a process without root can give to a file. */
-export interface OwnerLimit {
-  readonly uid: number;
-  readonly gids: readonly number[];
-}
-
-export interface ReadCheckOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude'> {
-  /** Also requires that a copy of the data could keep its owners. */
-  readonly mustOwn?: boolean;
-}
+export type ReadCheckOptions = Pick<ReadPayloadOptions, 'signal' | 'exclude'>;
 
 export interface Payloads extends DataMover {
   /** Faults: PAYLOAD_MISSING, PAYLOAD_FAILED, PAYLOAD_CHANGED, PAYLOAD_STALLED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*. */
@@ -168,12 +159,19 @@ export interface Payloads extends DataMover {
   fingerprint?(source: PayloadSource, options: StagePayloadOptions): Promise<PayloadFingerprint | null>;
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
+  /** Throws the Fault for what `findReadObstacle` describes. */
+  assertReadable?(source: PayloadSource, options: ReadCheckOptions): Promise<void>;
   /** Returns why `read` would fail for lack of access or of the data itself, or null. It reads no content. */
   findReadObstacle?(source: PayloadSource, options: ReadCheckOptions): Promise<string | null>;
-  /** Returns why the contents of a location, which need not exist, may not be replaced, or null. */
-  findWriteObstacle?(location: DataLocation, signal: AbortSignal): Promise<string | null>;
-  /** Returns the only owners that `write` can give to the contents of a folder, or null if it can give any. */
-  findOwnerLimit?(signal: AbortSignal): Promise<OwnerLimit | null>;
+  /**
+   * Returns why the contents of a location, which need not exist, may not be replaced, or null. With `isDirect`, this
+   * process must be able to write there without a helper container.
+   */
+  findWriteObstacle?(
+    location: DataLocation,
+    signal: AbortSignal,
+    options?: { readonly isDirect: boolean },
+  ): Promise<string | null>;
   /**
    * Creates the target, validates and extracts the blob, and verifies the result. `open` may be called more than once,
    * and must restart the stream each time. A failure removes the target.

@@ -31,6 +31,12 @@ const defineStackGauge = (
     ),
 });
 
+const defineDiskGauge = (help: string, field: 'freeBytes' | 'totalBytes'): GaugeDefinition => ({
+  help,
+  labelNames: ['disk', 'name'],
+  read: ({ activity }) => activity?.disks.map((disk) => [disk[field], { disk: disk.kind, name: disk.name }]) ?? [],
+});
+
 const toSeconds = (ms: number | null = null): number | null => (ms === null ? null : ms / 1_000);
 
 const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
@@ -55,6 +61,8 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     labelNames: ['node'],
     read: ({ activity }) => activity?.nodes.map(({ node, isReachable }) => [isReachable, { node }]) ?? [],
   },
+  disk_free_bytes: defineDiskGauge('Free space on the disk of the state, a store or a Docker engine.', 'freeBytes'),
+  disk_size_bytes: defineDiskGauge('The size of the disk of the state, a store or a Docker engine.', 'totalBytes'),
   stacks: { help: 'The number of stacks.', read: ({ stacks }) => [[stacks.length]] },
   stack_condition: defineStackGauge(
     'The current status and reason of each condition of a stack. The value is always 1.',

@@ -76,15 +76,19 @@ export class SingleValue<T> {
 }
 
 /** Returns value methods that read through to `store` and keep their writes in `written`, a deletion as undefined. */
-export function bufferValues(store: StateStore, written = new Map<string, unknown>()): ValueStore {
+export function bufferValues(
+  store: ValueStore,
+  written = new Map<string, unknown>(),
+  write = (key: string, value: unknown): void => void written.set(key, value),
+): ValueStore {
   const values = (prefix: string): ReadonlyMap<string, unknown> => {
     const all = new Map([...store.values(prefix), ...[...written].filter(([key]) => key.startsWith(prefix))]);
     return new Map([...all].filter(([, value]) => value !== undefined));
   };
   return {
     value: (key) => (written.has(key) ? written.get(key) : store.value(key)),
-    putValue: (key, value) => void written.set(key, value),
-    deleteValue: (key) => void written.set(key, undefined),
+    putValue: write,
+    deleteValue: (key) => write(key, undefined),
     values,
     valueKeys: (prefix) => [...values(prefix).keys()],
   };

@@ -1,5 +1,6 @@
 // Typed access to the controller's state. A process creates one `State` for its store.
 
+import { Fault } from '../core/fault.ts';
 import type { HookJournal } from '../ports/hooks.ts';
 import type { StateStore } from '../ports/store.ts';
 import { fenceStore } from './fence.ts';
@@ -38,6 +39,8 @@ export class State {
   /** By object ID, until when the search for rejections and withdrawals skips a statement that it has examined. */
   readonly skippedStatements = new Map<string, number>();
   readonly #store: StateStore;
+  /** The changes to `notify` that the disk has not taken yet. */
+  readonly #unsavedNotify = new Map<string, unknown>();
 
   constructor(unfenced: StateStore) {
     const store = fenceStore(unfenced);
@@ -48,7 +51,9 @@ export class State {
     this.archive = defineArchiveScope(store);
     this.request = defineRequestScope(store);
     this.controller = defineControllerScope(store);
-    this.notify = defineNotifyScope(store);
+    this.notify = defineNotifyScope(
+      bufferValues(store, this.#unsavedNotify, (key, value) => this.#writeNotify(new Map([[key, value]]))),
+    );
     this.hookJournal = createHookJournal(this.stack);
     this.runResults = new RunResults(store);
   }
@@ -90,9 +95,25 @@ export class State {
   /** Stores all that `change` writes to the given scope in one transaction, or nothing if it throws. */
   updateNotify<T>(change: (scope: NotifyScope) => T): T {
     const written = new Map<string, unknown>();
-    const result = change(defineNotifyScope(bufferValues(this.#store, written)));
-    this.#store.putValues(written);
+    const result = change(defineNotifyScope(bufferValues(bufferValues(this.#store, this.#unsavedNotify), written)));
+    this.#writeNotify(written);
     return result;
+  }
+
+  /** Tries again to store the changes that the disk did not take. */
+  flushNotify(): void {
+    if (this.#unsavedNotify.size > 0) this.#writeNotify(new Map());
+  }
+
+  /** What the disk does not take stays in memory, because a full disk is when notifications matter most. */
+  #writeNotify(written: ReadonlyMap<string, unknown>): void {
+    try {
+      this.#store.putValues(new Map([...this.#unsavedNotify, ...written]));
+      this.#unsavedNotify.clear();
+    } catch (error) {
+      if (!(error instanceof Fault) || error.code !== 'FILES_FAILED') throw error;
+      for (const [key, value] of written) this.#unsavedNotify.set(key, value);
+    }
   }
 
   /** Returns a view of this state whose changes are never stored. */

@@ -56,9 +56,15 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
       (runs) => runs.some((run) => run.revision === commit && run.outcome === outcome),
     ).finally(() => store.close());
   }
+  // The machine's own disk may be nearly full.
+  const isAboutStack = (title: string): boolean => !title.startsWith('the disk of');
+  const listMessages = async () => (await ntfy.list(TOPIC)).filter(({ title }) => isAboutStack(title));
   const listTitles = async () => ({
-    ntfy: (await ntfy.list(TOPIC)).map(({ title }) => title),
-    mail: sink.list().map(({ headers }) => headers['subject']?.replace('[Windlass] ', '') ?? ''),
+    ntfy: (await listMessages()).map(({ title }) => title),
+    mail: sink
+      .list()
+      .map(({ headers }) => headers['subject']?.replace('[Windlass] ', '') ?? '')
+      .filter(isAboutStack),
   });
   const waitForMessageAbout = (stack: string) =>
     until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
@@ -71,15 +77,12 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   controller = fleet.start('--poll', '1s');
   for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
   await deploy(STACK, '/bin/sleep', 'succeeded');
-  await until(
-    () => ntfy.list(TOPIC),
-    (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')),
-  );
+  await until(listMessages, (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')));
 
   // A receiver gets its messages in order, so nothing about the stack can follow the marker's failure.
   await deploy(MARKER, '/missing', 'failed');
   const titles = await waitForMessageAbout(MARKER);
-  expect(await ntfy.list(TOPIC)).toMatchObject([
+  expect(await listMessages()).toMatchObject([
     { title: expect.stringContaining(STACK), tags: ['rotating_light'], priority: 4 },
     { title: expect.stringContaining(STACK), tags: ['white_check_mark'] },
     { title: expect.stringContaining(MARKER), tags: ['rotating_light'] },

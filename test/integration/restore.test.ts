@@ -268,7 +268,7 @@ describe('a restore', () => {
     await expect(planned().finally(() => docker('rm', '-f', otherContainer))).rejects.toThrow('--rm');
   });
 
-  it('restores a device-backed volume without a helper image only to a local volume of another stack', async () => {
+  it('restores a device-backed volume to a local volume of another stack', async () => {
     const [stack, target] = [`${STACK}-nas`, `${STACK}-nas2`];
     const device = mkdtempSync(join(fleet.dir, 'nas-'));
     fleet.owns(target);
@@ -282,10 +282,10 @@ volumes:
     });
     expect((await fleet.windlass('apply', '--stack', stack, '--yes')).code).toBe(0);
     writeFileSync(join(device, 'file'), 'old');
-    const { out, err } = await fleet.windlass('backup', stack);
-    expect(err).toContain('archives.helperImage');
+    const { out } = await fleet.windlass('backup', stack);
     writeFileSync(join(device, 'file'), 'new');
-    await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
+    // The built-in helper could also restore it in place.
+    expect(await planned({ stack, archive: out.trim() })).toMatchObject({ target: stack });
     await run('nas', { stack, target, archive: out.trim() });
     expect([stack, target].map((name) => exec(`${name}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
 

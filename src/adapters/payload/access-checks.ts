@@ -1,13 +1,14 @@
-// Finds out from permissions alone whether data on this host can be read or replaced.
+// Finds out from permissions alone whether data can be read or replaced.
 
 import { dirname } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { ignoreCodes } from '../../core/fault.ts';
 import type { DataLocation } from '../../ports/data-mover.ts';
-import type { OwnerLimit } from '../../ports/payloads.ts';
 import { isDiskTimeout } from '../files/disk-calls.ts';
 import { openTreeReader } from '../files/tree-reader.ts';
 import type { DataHost } from './data-host.ts';
 import { isDenied } from './local-data-host.ts';
+import { type FolderPair, splitGlob } from './matching-paths.ts';
 import { compileGlob, MAX_ENTRIES, toHostPath } from './staging/scan-tree.ts';
 
 const ENTRIES_PER_SLICE = 500;
@@ -15,15 +16,10 @@ const ENTRIES_PER_SLICE = 500;
 export interface WalkOptions {
   readonly signal: AbortSignal;
   readonly exclude: readonly string[];
-  /** Set if each entry must also have one of these owners. */
-  readonly owner: OwnerLimit | null;
 }
 
 /** Describes the first entry that tar could not read. It looks at no more than `MAX_ENTRIES`, and opens no file. */
-export async function findUnreadableEntry(
-  root: string,
-  { signal, exclude, owner }: WalkOptions,
-): Promise<string | null> {
+export async function findUnreadableEntry(root: string, { signal, exclude }: WalkOptions): Promise<string | null> {
   const excluded = exclude.flatMap(compileGlob);
   const tree = await openTreeReader(root);
   const pending = ['.'];
@@ -33,8 +29,6 @@ export async function findUnreadableEntry(
     const path = toHostPath(root, name);
     try {
       const stats = await tree.lstat(path);
-      if (owner && (Number(stats.uid) !== owner.uid || !owner.gids.includes(Number(stats.gid))))
-        return `${path} belongs to ${stats.uid}:${stats.gid}, which a copy by this user cannot keep`;
       if (stats.isFile() && stats.size > 0n) await tree.assertReadable(path);
       for (const child of stats.isDirectory() ? await tree.list(path) : [])
         if (!excluded.some((pattern) => pattern.test(`${name}/${child}`))) pending.push(`${name}/${child}`);
@@ -47,11 +41,27 @@ export async function findUnreadableEntry(
   return null;
 }
 
+/** Does the same in a helper container, whose root may not read everything either: on rootless Docker, or on NFS. */
+export async function findUnreadableInHelper(
+  pair: FolderPair,
+  entry: string,
+  exclude: readonly string[],
+): Promise<string | null> {
+  const skipped = exclude.flatMap((glob) => ['-path', ['.', ...splitGlob(glob)].join('/'), '-prune', '-o']);
+  const hasContent = ['(', '-type', 'd', '-o', '-type', 'f', '-size', '+0', ')'];
+  // The services still run, and a file that they have just deleted is not readable either.
+  const isRefused = ['!', '-readable', '-exec', 'test', '-e', '{}', '-a', '!', '-r', '{}', ';'];
+  const path = await pair
+    .run(['find', entry, '-ignore_readdir_race', ...skipped, ...hasContent, ...isRefused, '-print', '-quit'])
+    .catch(ignoreCodes('PAYLOAD_FAILED'));
+  return path ? `the Docker engine may not read ${path.trim()}` : null;
+}
+
 /** `hasHelper` says whether a helper container may act for this user. It can fill a folder, but not create or rename one. */
 export async function findUnwritablePath(
   host: DataHost,
   { kind, path }: Exclude<DataLocation, { kind: 'volume' }>,
-  hasHelper: () => Promise<boolean>,
+  hasHelper: boolean,
 ): Promise<string | null> {
   let folder = kind === 'file' ? dirname(path) : path;
   // A folder that this user may not enter hides what is in it, and is then the one that refuses.
@@ -60,5 +70,5 @@ export async function findUnwritablePath(
   while (folder !== dirname(folder) && (await isHidden())) folder = dirname(folder);
   const refusal = await host.findWriteRefusal(folder);
   if (refusal === 'read-only') return `${folder} is read-only`;
-  return refusal === null || (folder === path && (await hasHelper())) ? null : `this user may not write to ${folder}`;
+  return refusal === null || (folder === path && hasHelper) ? null : `this user may not write to ${folder}`;
 }

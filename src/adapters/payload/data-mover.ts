@@ -16,8 +16,6 @@ export interface DataMoverOptions {
   readonly volumes: Volumes;
   /** The transports that preserve all metadata, in order of preference. */
   readonly transports: readonly PayloadTransport[];
-  /** Tried last, and only for folders. */
-  readonly folderTransports: readonly PayloadTransport[];
   readonly helper: HelperCommands | null;
 }
 
@@ -33,7 +31,7 @@ const isSameTree = (first: TarFingerprint, second: TarFingerprint): boolean =>
   compareTars(first, second, 'exact') !== null;
 
 export function openDataMover(options: DataMoverOptions): DataMover {
-  const { host, volumes, transports, folderTransports, helper } = options;
+  const { host, volumes, transports, helper } = options;
 
   async function locate(location: DataLocation, signal: AbortSignal): Promise<PayloadLocation> {
     if (location.kind !== 'volume')
@@ -72,7 +70,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
 
   async function selectTransport(location: DataLocation, found: PayloadLocation, signal: AbortSignal) {
     const obstacles: string[] = [];
-    for (const transport of found.kind === 'volume' ? transports : [...transports, ...folderTransports]) {
+    for (const transport of transports) {
       const obstacle = await transport.findObstacle(found, { signal, excludes: false });
       if (obstacle === null) return transport;
       obstacles.push(`${transport.kind}: ${obstacle}`);

@@ -8,7 +8,7 @@ export interface FolderPair {
 }
 
 /** Normalises a glob as `buildTarCreateArguments` does. */
-const splitGlob = (glob: string): readonly string[] =>
+export const splitGlob = (glob: string): readonly string[] =>
   glob
     .replace(/^(?:\.?\/)+/, '')
     .replace(/\/+$/, '')

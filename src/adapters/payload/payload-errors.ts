@@ -10,10 +10,6 @@ import { ProcessError } from '../process/run.ts';
 export function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return toAbortFault(signal);
   const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
-  if (error instanceof Fault && error.code === 'PAYLOAD_FAILED' && lacksPermission(error.data['complaints']))
-    return new Fault(error.code, error.message, {
-      data: { ...error.data, cure: 'run Windlass as root, or set `archives.helperImage` in windlass.yaml' },
-    });
   if (error instanceof Fault || !isSystemError) return error;
   const { code } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
@@ -22,8 +18,3 @@ export function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
 
 export const withFaults = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
   work.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
-
-const lacksPermission = (complaints: unknown): boolean =>
-  process.getuid?.() !== 0 &&
-  Array.isArray(complaints) &&
-  complaints.some((line) => /: (?:Permission denied|Operation not permitted)$/.test(String(line)));

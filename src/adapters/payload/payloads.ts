@@ -3,10 +3,8 @@
 import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
 import type {
-  OwnerLimit,
   PayloadFacts,
   PayloadFingerprint,
   PayloadReading,
@@ -20,13 +18,12 @@ import type {
 } from '../../ports/payloads.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
+import type { EngineLayout } from '../docker/engine-layout.ts';
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
-import { isOwnContainerEngine } from '../docker/shared-paths.ts';
 import type { Programs } from '../process/run.ts';
-import { findUnreadableEntry, findUnwritablePath } from './access-checks.ts';
+import { findUnreadableEntry, findUnreadableInHelper, findUnwritablePath } from './access-checks.ts';
 import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
-import { findEngineDataRoot } from './engine-data-root.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { gatePrograms } from './gated-programs.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
@@ -48,6 +45,7 @@ import {
   type PayloadLocation,
   type PayloadTransport,
 } from './transports/transport.ts';
+import { openUnprivilegedDataHost } from './unprivileged-data-host.ts';
 import { openVolumes } from './volumes.ts';
 import { type TargetAccess, writePayload } from './write-payload.ts';
 import { compressZstd } from './zstd-stream.ts';
@@ -56,13 +54,13 @@ export interface PayloadsOptions {
   readonly host: EngineHost;
   readonly environment?: Environment;
   readonly programs: Programs;
-  /** An image on the engine that contains GNU tar. Without it, a remote node uses its own helper image. */
+  /** An image on the engine that contains GNU tar. The node's helper image does what this one cannot. */
   readonly helperImage: string | null;
   /** Absent means that the engine shares this process's file system. */
   readonly node?: {
-    readonly name: string;
     readonly helpers: HelperContainers;
     sharesFileSystem(): Promise<boolean>;
+    readLayout(): Promise<EngineLayout>;
   };
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner?: string;
@@ -93,16 +91,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const isRoot = options.isRoot ?? process.getuid?.() === 0;
   const { node } = options;
   const isShared = async (): Promise<boolean> => (await node?.sharesFileSystem()) ?? true;
-  // Root in a container of this engine cannot see the data that it could read on the host.
-  const isContained = async (): Promise<boolean> =>
-    isRoot &&
-    (await isOwnContainerEngine(client)) &&
-    (await findEngineDataRoot(client, AbortSignal.timeout(limits.deadlineMs))) === null;
-  // For another user on a single host, the operator decides whether Windlass starts containers with access to the data.
+  const findOwnerBase = async () => (await node?.readLayout())?.ownerBase ?? null;
+  // A node's configured image is `helperImage` already.
   const ensureNodeImage = async (): Promise<string | null> =>
-    node && (node.name !== LOCAL_NODE || !(await isShared()) || (await isContained()))
-      ? node.helpers.image.ensure()
-      : null;
+    node && !node.helpers.image.isConfigured ? node.helpers.image.ensure() : null;
   const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
   const helper = openHelperContainerTransport({ ...docker, ensureNodeImage });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
@@ -117,18 +109,21 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     'engine-api': openEngineApiTransport(docker),
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
-  // It comes last, because a helper container can also access the files of other users.
-  const unprivileged =
-    isRoot || !transports.includes(transportsByKind['host-path'])
-      ? []
-      : [openHostPathTransport({ programs, client, isRoot, isShared, isUnprivileged: true, stallMs })];
 
   const rootSession = node && new NodeRootSession(node.helpers);
   const mayTouchVolumes = isRoot && transports.includes(transportsByKind['host-path']);
-  const openHost = async (signal: AbortSignal): Promise<DataHost> =>
-    rootSession && !(await isShared())
-      ? openRemoteDataHost(client, rootSession, signal)
-      : openLocalDataHost({ client, programs, mayTouchVolumes }, signal);
+  const openLocalHost = (signal: AbortSignal): DataHost =>
+    openLocalDataHost({ client, programs, mayTouchVolumes }, signal);
+
+  async function openHost(signal: AbortSignal): Promise<DataHost> {
+    const local = openLocalHost(signal);
+    if (!node || !rootSession) return local;
+    const openHelperHost = (): DataHost => openRemoteDataHost(client, rootSession, signal);
+    if (!(await isShared())) return openHelperHost();
+    return isRoot || !(await node.helpers.image.isAvailable())
+      ? local
+      : openUnprivilegedDataHost(local, openHelperHost);
+  }
 
   async function removeVolume(name: string, signal: AbortSignal): Promise<void> {
     await helper.removeAbandoned();
@@ -142,7 +137,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     onStall?: (message: string) => void,
   ): Promise<PayloadTransport> {
     const obstacles: string[] = [];
-    for (const transport of location.kind === 'folder' ? [...transports, ...unprivileged] : transports) {
+    for (const transport of transports) {
       const checking = transport.findObstacle(location, { signal, excludes });
       const obstacle = await withStallTimeout(
         checking,
@@ -262,30 +257,30 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return folder && (await measureFolder(folder, stageOptions.signal).catch(ignoreUnlessStalled));
   }
 
-  const hasHelper = async (signal: AbortSignal): Promise<boolean> =>
-    transports.includes(helper) &&
-    (await helper.findObstacle({ kind: 'folder', path: '/' }, { signal, excludes: false })) === null;
-
-  async function findOwnerLimit(signal: AbortSignal): Promise<OwnerLimit | null> {
-    if (isRoot || (await hasHelper(signal))) return null;
-    return { uid: process.getuid?.() ?? 0, gids: process.getgroups?.() ?? [] };
+  async function assertReadable(source: PayloadSource, { signal, exclude = [] }: ReadCheckOptions): Promise<void> {
+    const { location } = await locateSource(source, signal);
+    const { kind } = await selectTransport(location, excludesPart(exclude), signal);
+    // The engine's root can read all of its own volumes.
+    if (location.kind === 'volume' && location.isAtMountpoint) return;
+    const [name, file] = [describePayloadLocation(location), getPayloadFile(location)];
+    let obstacle: string | null = null;
+    if (kind === 'host-path')
+      obstacle = await findUnreadableEntry(join(getPayloadHostPath(location), file ?? ''), { signal, exclude });
+    else if (kind === 'helper-container' && (await helper.findCommandObstacle(signal)) === null) {
+      // A search that takes this long proves nothing. The read tells a large folder from a disk that hangs.
+      const limit = AbortSignal.timeout(stallMs);
+      const pair = helper.openPair(location, null, AbortSignal.any([signal, limit]));
+      obstacle = await findUnreadableInHelper(pair, file === undefined ? '.' : `./${file}`, exclude).catch(
+        (error: unknown) => (limit.aborted ? null : Promise.reject(error)),
+      );
+    }
+    if (obstacle !== null) throw new Fault('PAYLOAD_NO_WAY', `cannot read all of ${name}: ${obstacle}`);
   }
 
-  async function findReadObstacle(
-    source: PayloadSource,
-    { signal, exclude = [], mustOwn }: ReadCheckOptions,
-  ): Promise<string | null> {
+  async function findReadObstacle(source: PayloadSource, checkOptions: ReadCheckOptions): Promise<string | null> {
     try {
-      const { location } = await locateSource(source, signal);
-      const { kind } = await selectTransport(location, excludesPart(exclude), signal);
-      // Containers read as root, and so does this process if it reaches a volume's own folder.
-      if (kind !== 'host-path' || location.kind === 'volume') return null;
-      const owner = mustOwn ? await findOwnerLimit(signal) : null;
-      return await findUnreadableEntry(join(getPayloadHostPath(location), getPayloadFile(location) ?? ''), {
-        signal,
-        exclude,
-        owner,
-      });
+      await assertReadable(source, checkOptions);
+      return null;
     } catch (error) {
       if (error instanceof Fault && (error.code === 'PAYLOAD_NO_WAY' || error.code === 'PAYLOAD_MISSING'))
         return error.message;
@@ -293,13 +288,20 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     }
   }
 
-  async function findWriteObstacle(location: DataLocation, signal: AbortSignal): Promise<string | null> {
-    if (location.kind !== 'volume')
-      return await findUnwritablePath(
-        await openHost(signal),
-        location,
-        async () => !isRoot && (await hasHelper(signal)),
+  async function findWriteObstacle(
+    location: DataLocation,
+    signal: AbortSignal,
+    isDirect = false,
+  ): Promise<string | null> {
+    if (location.kind !== 'volume') {
+      const needsHelper = !isRoot && !isDirect;
+      const obstacle =
+        needsHelper &&
+        (await helper.findObstacle({ kind: 'folder', path: location.path }, { signal, excludes: false }));
+      return (
+        obstacle || findUnwritablePath(isDirect ? openLocalHost(signal) : await openHost(signal), location, needsHelper)
       );
+    }
     const mountOptions = (await volumes.find(location.name, signal))?.driverOpts['o']?.split(',');
     return mountOptions?.includes('ro') ? 'its driver options make it read-only' : null;
   }
@@ -313,6 +315,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       let isSettled = false;
       try {
         if (signal.aborted) throw toAbortFault(signal);
+        const ownerBase = await findOwnerBase();
         const state = { transport: null as PayloadTransport | null, notCaptured: [] as string[] };
         const meter = new TarMeter({ onEntry: createBackupValidator(source) });
         const tar = meter.through(openTar(source, readOptions, state), readOptions.onProgress);
@@ -325,6 +328,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           contentBytes: summary.sizeBytes,
           entries: summary.entries,
           root: summary.root,
+          // The archive API reports the owners that containers see.
+          ...(ownerBase && state.transport!.kind !== 'engine-api' && { ownerBase }),
           way: state.transport!.kind,
           notCaptured: state.notCaptured,
         });
@@ -362,11 +367,22 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     create: createTarget,
     locate: async (target, signal) => (await locateSource(target, signal)).location,
     selectTransport: (location, signal) => selectTransport(location, false, signal),
+    findOwnerBase,
+    async shiftOwners(location, shifts, signal) {
+      const obstacle = await helper.findCommandObstacle(signal);
+      if (obstacle !== null)
+        throw new Fault('PAYLOAD_NO_WAY', `cannot set the owners in ${describePayloadLocation(location)}: ${obstacle}`);
+      const { run, target } = helper.openPair(location, location, signal);
+      for (const { kind, from, to } of shifts) {
+        const owner = kind === 'uid' ? `${to}` : `:${to}`;
+        await run(['find', target, `-${kind}`, `${from}`, '-exec', 'chown', '-h', owner, '{}', '+']);
+      }
+      await helper.flush(location, signal);
+    },
   };
   const moverOptions = {
     volumes,
     transports: transports.filter(({ kind }) => kind === 'host-path' || kind === 'helper-container'),
-    folderTransports: unprivileged,
     helper: transports.includes(helper) ? helper : null,
   };
   /** Runs one call of the mover, and converts its system errors to Faults. */
@@ -381,8 +397,9 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     fingerprint,
     measure,
     findReadObstacle: (source, checkOptions) => withFaults(findReadObstacle(source, checkOptions), checkOptions.signal),
-    findWriteObstacle: (location, signal) => withFaults(findWriteObstacle(location, signal), signal),
-    findOwnerLimit,
+    findWriteObstacle: (location, signal, how) =>
+      withFaults(findWriteObstacle(location, signal, how?.isDirect), signal),
+    assertReadable: (source, checkOptions) => withFaults(assertReadable(source, checkOptions), checkOptions.signal),
     measureData: (location, signal) => withMover(signal, (mover) => mover.measureData(location, signal)),
     write: (open, target, writeOptions) => writePayload(targets, open, target, writeOptions),
     findMoveMethod: (location, signal, volume) =>

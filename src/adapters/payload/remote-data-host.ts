@@ -1,4 +1,4 @@
-// The data host of an engine with a file system of its own. GNU programs in a helper container act on the node's root.
+// The data host of an engine whose files this process cannot reach. The programs of a helper container act on the node's root.
 
 import { dirname, join } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
@@ -14,6 +14,8 @@ import { isNoSpaceMessage } from './tar-command.ts';
 const MAX_LINKS = 40;
 const KINDS: Readonly<Record<string, PathFacts['kind']>> = { d: 'directory', f: 'file', l: 'link' };
 const MISSING = /: (?:No such file or directory|Not a directory)$/;
+/** These texts are the C library's. What surrounds them depends on the `mv`. */
+const RENAME_REFUSAL = /cross-device link|resource busy|permission denied|operation not permitted/i;
 
 interface Entry extends PathFacts {
   readonly device: string;
@@ -187,12 +189,7 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       await run('sync', '-f', NODE_ROOT + folder.path);
       knownEntries.clear();
       const moved = await tryRun('mv', ...options, '-T', NODE_ROOT + from.path, NODE_ROOT + to.path);
-      if (
-        /: (?:Invalid cross-device link|Device or resource busy|Permission denied|Operation not permitted)\n$/.test(
-          moved.stderr,
-        )
-      )
-        return false;
+      if (moved.exitCode !== 0 && RENAME_REFUSAL.test(moved.stderr)) return false;
       if (moved.exitCode !== 0) throw createCommandFault('mv', moved);
       await run('sync', NODE_ROOT + folder.path, NODE_ROOT + dirname(from.path));
       return true;

@@ -143,7 +143,10 @@ export async function writeTar(
  * The patterns match only at the end of a line, because a file name may precede them. A short write means a full disk,
  * a quota or a file size limit.
  */
-const NO_SPACE_PATTERNS = [/: (?:no space left on device|disk quota exceeded)\.?$/i, /: Wrote only \d+ of \d+ bytes$/];
+const NO_SPACE_PATTERNS = [
+  /: (?:no space left on device|disk quota exceeded)(?: \(os error \d+\))?\.?$/i,
+  /: Wrote only \d+ of \d+ bytes$/,
+];
 export const isNoSpaceMessage = (line: string): boolean =>
   NO_SPACE_PATTERNS.some((pattern) => pattern.test(line.trimEnd()));
 

@@ -1,6 +1,7 @@
 // Extracts a blob into a new volume or folder. Each entry is validated before tar receives it. The target is removed
 // unless the blob matches its manifest and the target reads back the same.
 import { createHash } from 'node:crypto';
+import { type OwnerBase, type OwnerShift, planOwnerShifts } from '../../core/archive/owner-shift.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { TarEntry, TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
@@ -21,6 +22,8 @@ export interface TargetAccess {
   create(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>>;
   locate(target: PayloadTarget, signal: AbortSignal): Promise<PayloadLocation>;
   selectTransport(location: PayloadLocation, signal: AbortSignal): Promise<PayloadTransport>;
+  findOwnerBase(): Promise<OwnerBase | null>;
+  shiftOwners(location: PayloadLocation, shifts: readonly OwnerShift[], signal: AbortSignal): Promise<void>;
 }
 
 type OpenBlob = () => AsyncIterable<Uint8Array>;
@@ -71,11 +74,20 @@ async function attemptWrite(
     const hasTrustedAttributes = checked?.summary.holds.trustedAttributes ?? false;
     const extract = (tar: AsyncIterable<Buffer>) =>
       transport.write(location, tar, { signal, root: options.expected.root, hasTrustedAttributes });
-    const onEntry = checked === null && transport.kind === 'helper-container' ? rejectTrustedAttributes : undefined;
+    const owners = { uid: new Set<number>(), gid: new Set<number>() };
+    const onEntry = (entry: TarEntry): void => {
+      if (checked === null && transport.kind === 'helper-container') rejectTrustedAttributes(entry);
+      owners.uid.add(entry.uid);
+      owners.gid.add(entry.gid);
+    };
     const written = await readBlob(open, options, 'writing', extract, onEntry);
     const verifiedBy = await flushAndVerify(transport, location, written, options);
+    // The archive API maps the owners itself.
+    const ownerBase = transport.kind === 'engine-api' ? null : await access.findOwnerBase();
+    const shifts = planOwnerShifts(owners, options.expected.ownerBase ?? null, ownerBase);
+    if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
     if (signal.aborted) throw toAbortFault(signal);
-    const notRestored = transport.fidelity === 'exact' ? [] : listEngineApiLosses(written.summary);
+    const notRestored = transport.fidelity === 'exact' && shifts.length === 0 ? [] : listLosses(written.summary);
     return { way: transport.kind, verifiedBy, notRestored };
   } catch (error) {
     const fault = mapPayloadError(error, signal);
@@ -189,7 +201,8 @@ async function flushAndVerify(
   );
 }
 
-function listEngineApiLosses({ holds }: TarSummary): string[] {
+/** Both the archive API and a change of owners lose these. */
+function listLosses({ holds }: TarSummary): string[] {
   return [
     ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
     ...(holds.attributes ? ['extended attributes and access control lists, which cannot be verified'] : []),

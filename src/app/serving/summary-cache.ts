@@ -78,9 +78,16 @@ export class SummaryCache {
     const applied = new Map(store.allApplied().map((record) => [record.stack, record]));
     const leased = new Set(store.leases().map(({ name }) => name));
     const nowMs = clock.nowMs();
+    const isFull = this.#ctx.deps.disks?.isStateFull();
     // A backup changes the summary while it holds the lease, and once more when it ends.
     const isLeased = (name: string): boolean => state.heldLeases.has(name) || leased.has(leaseName(name));
-    const listRecords = (name: string) => [conditions.get(name), holds.get(name), applied.get(name), isLeased(name)];
+    const listRecords = (name: string) => [
+      conditions.get(name),
+      holds.get(name),
+      applied.get(name),
+      isLeased(name),
+      isFull,
+    ];
     const outdated = names.filter((name) => {
       const entry = this.#entries.get(name);
       if (!entry || nowMs < entry.atMs || nowMs >= entry.expiresAtMs) return true;

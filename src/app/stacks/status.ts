@@ -122,7 +122,7 @@ function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary
 
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
- * restore its replica counts, or a backup has quiesced its services.
+ * restore its replica counts, a backup has quiesced its services, or nothing can be recorded.
  */
 export function withLiveState(
   ctx: OperationContext,
@@ -130,6 +130,7 @@ export function withLiveState(
   previous: readonly Condition[],
   unrestored: ReturnType<typeof findUnrestoredReplicas>,
 ): readonly Condition[] {
+  if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
   if (!failure && !(isReady && isQuiescedByBackup(ctx, stack))) return isReady ? withOutage(previous) : previous;
@@ -153,6 +154,16 @@ export function withLiveState(
     type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
   return conditions.map((computed) =>
     isOverridden(computed) ? computed : (previous.find(({ type }) => type === computed.type) ?? computed),
+  );
+}
+
+/** Good news cannot be trusted while bad news cannot be stored. */
+function withFullDisk({ deps }: OperationContext, conditions: readonly Condition[]): readonly Condition[] {
+  const message = `the disk of ${deps.settings.stateDir} is full, so deploys and changes of status cannot be recorded`;
+  return conditions.map((condition) =>
+    (condition.type === 'Ready' || condition.type === 'Healthy') && condition.status === 'True'
+      ? { ...condition, status: 'Unknown', reason: 'DiskFull', message }
+      : condition,
   );
 }
 

@@ -12,6 +12,8 @@ export function findController(
 ): { readonly owner: string; readonly sinceMs: number } | null {
   const stored = ctx.deps.state.controller.heartbeat.get();
   if (!stored || ctx.deps.settings.hasEnded(stored.owner)) return null;
+  // On a full disk, a controller that runs cannot write its heartbeat.
+  if (ctx.deps.disks?.isStateFull()) return stored;
   return ctx.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
 }
 

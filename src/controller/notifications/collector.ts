@@ -8,11 +8,13 @@ import type { StackEvent } from '../../core/status/event.ts';
 import { createNotification } from '../../operations/notify/create-notification.ts';
 import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
 import type { State } from '../../state/state.ts';
+import type { DiskWatch } from '../disk-watch.ts';
 import type { Nodes } from '../nodes.ts';
 import type { ControllerScope } from '../scope.ts';
 import { addCauses } from './add-causes.ts';
 import type { Observation } from './observation.ts';
 import { observeBackups, observeReplicas, observeSelfBackups } from './observe-backups.ts';
+import { observeDisks } from './observe-disks.ts';
 import { observeFleet } from './observe-fleet.ts';
 import { observeJobs } from './observe-jobs.ts';
 import { RequestObserver } from './observe-requests.ts';
@@ -33,6 +35,7 @@ export interface Channel extends Recipient {
 
 export interface CollectorOptions {
   readonly nodes: Nodes;
+  readonly disks: DiskWatch;
   readonly pollMs: number | null;
   readonly isSinglePass: boolean;
 }
@@ -62,6 +65,7 @@ export class Collector {
   async collect(): Promise<void> {
     const { deps, reporter } = this.#scope;
     const nowMs = deps.clock.nowMs();
+    deps.state.flushNotify();
     const events = deps.store.events({ afterSeq: this.#cursor, limit: MAX_EVENTS });
     const { findings, notices, finishedRequests } = this.#observe(
       events.filter(({ atMs }) => nowMs - atMs < MAX_AGE_MS),
@@ -108,6 +112,7 @@ export class Collector {
     const findings = new Map<string, Finding>();
     const observation: Observation = { scope: this.#scope, problems: this.#problems, events, findings, notices: [] };
     observeEvents(observation);
+    observeDisks(observation, this.#options.disks.readings);
     this.#observePart('stacks', findings, () => observeStacks(observation));
     this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));

@@ -48,7 +48,7 @@ export class Delivery {
     this.#running ??= this.#sendDue(stop, abort)
       .catch((error: unknown) => {
         if (abort.aborted) return;
-        // Without a backoff, a full disk would repeat a delivered message in every round.
+        // Without a backoff, a locked database would repeat a delivered message in every round.
         this.#backOff(0);
         this.#scope.reporter.logInternalError(`notify ${this.#receiver.name}: delivering`, error);
       })

@@ -17,10 +17,10 @@ export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
- * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps and `bootServices`.
+ * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  */
 export const MANIFEST_VERSION = 7;
-/** An archive without `bootServices` keeps this version, so that older releases can still restore it. */
+/** An archive that needs none of version 7 keeps this version, so that older releases can still restore it. */
 export const FILES_MANIFEST_VERSION = 6;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
@@ -80,6 +80,7 @@ const Payload = Type.Object(
     restic: Type.Optional(Type.Object({ repository: Digest, snapshot: Digest, tree: Digest }, strict)),
     entries: Type.Object({ count: Count, digest: Digest }, strict),
     root: orNull(Type.Object({ uid: Id, gid: Id, mode: Mode }, strict)),
+    ownerBase: Type.Optional(Type.Object({ uid: Id, gid: Id }, strict)),
     way: oneOf(['host-path', 'helper-container', 'engine-api', 'memory']),
     notCaptured: Type.Array(Text),
   },

@@ -42,6 +42,8 @@ export interface PayloadRecord {
   readonly entries: { readonly count: number; readonly digest: string };
   /** The owner and mode of the root directory, or null if the payload has no root entry. */
   readonly root: { readonly uid: number; readonly gid: number; readonly mode: string } | null;
+  /** The owners are the host's. Under userns-remap, this is the one that containers saw as root. */
+  readonly ownerBase?: { readonly uid: number; readonly gid: number };
   /** The transport that read the data. */
   readonly way: 'host-path' | 'helper-container' | 'engine-api' | 'memory';
   /** What the transport could not read, such as setuid bits or xattrs. Empty if the payload is complete. */

@@ -60,6 +60,7 @@ export type ProblemKind =
   | 'replica'
   | 'self-backup'
   | 'node'
+  | 'disk'
   | 'prune'
   | 'request'
   | 'unreadable'

@@ -17,6 +17,7 @@ export const REASONS = [
   'EngineChanged',
   'EngineDuplicate',
   'SourceUnreachable',
+  'DiskFull',
   'ImageMissing',
   'BuildFailed',
   'PortConflict',

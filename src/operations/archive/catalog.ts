@@ -167,7 +167,7 @@ export class ArchiveCatalog {
     for (const verifiedId of verifiedIds) {
       const parsed = readManifest((await this.#archiveStore.manifest(verifiedId)).bytes);
       if (parsed.kind === 'archive')
-        await assertRestorableEntries(this.#archives, this.#archiveStore, parsed.manifest, null, signal);
+        await assertRestorableEntries(this.#archives, this.#archiveStore, parsed.manifest, signal);
     }
     for (const verifiedId of verifiedIds) {
       clearDamage(state, verifiedId, this.#replica);

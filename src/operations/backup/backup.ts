@@ -1,6 +1,5 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
-import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
 import { describeEmptiedData } from '../../core/archive/lost-data.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
@@ -331,8 +330,6 @@ async function writeArchive(
         writer,
         project: await startStoringProject(),
       });
-      for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
-        note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
       const { bytes } = encodeManifest(
         swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, locations) } : manifest,
       );

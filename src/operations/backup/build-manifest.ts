@@ -85,7 +85,7 @@ export async function buildManifest(
   });
   return {
     format: 'windlass-archive',
-    version: hasReplay ? MANIFEST_VERSION : FILES_MANIFEST_VERSION,
+    version: hasReplay || records.some(({ ownerBase }) => ownerBase) ? MANIFEST_VERSION : FILES_MANIFEST_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],

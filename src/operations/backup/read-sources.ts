@@ -162,6 +162,15 @@ class SourceReader {
     this.#hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
     await this.#addOtherWriters();
     for (const entry of sources) await this.#prepareSource(entry);
+    if (this.#hasDowntime || move !== undefined) await this.#assertReadable();
+  }
+
+  /** No service is stopped for a read that is bound to fail. */
+  async #assertReadable(): Promise<void> {
+    const { payloads, sources } = this.#input;
+    for (const entry of sources)
+      if (!this.#staged.has(entry) && !this.#reused.has(entry))
+        await payloads.assertReadable?.(entry.source, this.#buildScanOptions(entry));
   }
 
   async #addOtherWriters(): Promise<void> {

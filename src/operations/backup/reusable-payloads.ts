@@ -71,6 +71,7 @@ export class ReusablePayloads {
         plainBytes,
         entries,
         root,
+        ...(record.ownerBase && { ownerBase: record.ownerBase }),
         way,
         notCaptured,
         ...(contentBytes === undefined ? {} : { contentBytes }),

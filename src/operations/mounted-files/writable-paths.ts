@@ -35,7 +35,9 @@ export async function listWritablePaths(
   if (!resolved.desired.services.some((service) => hasField(service, 'user')) && !jobs.some(({ user }) => user))
     return paths;
   const project = await resolved.project(signal);
-  const addService = (name: string, user: NumericUser | null): void => {
+  const addService = (name: string, declared: NumericUser | null): void => {
+    const isOnHost = project.services[name]?.userns_mode === 'host';
+    const user = declared && isOnHost ? { ...declared, isOnHost } : declared;
     for (const mount of listMounts(project, name))
       if (mount.type === 'bind' && !mount.read_only) add(mount.source, user, createsHostPath(mount));
   };

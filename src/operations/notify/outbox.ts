@@ -25,7 +25,9 @@ export class Outbox {
 
   /** The messages in the order of delivery. */
   get entries(): readonly QueuedEntry[] {
-    this.#entries ??= [...this.#state.notify.outbox.entries(`${this.id}/`)].map(([key, entry]) => ({ ...entry, key }));
+    this.#entries ??= [...this.#state.notify.outbox.entries(`${this.id}/`)]
+      .map(([key, entry]) => ({ ...entry, key }))
+      .sort((a, b) => (a.key < b.key ? -1 : 1));
     return this.#entries;
   }
 

@@ -13,7 +13,6 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
-import { cleanUpDrills } from '../restore/drill/clean-up.ts';
 import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
 import { withDrillLease } from '../restore/drill/drill-lease.ts';
 import type { RehearsalSubject } from './plan-update.ts';
@@ -61,7 +60,7 @@ async function runRehearsal(
   const { signal, trigger } = options;
   const limits = settings.rehearsals ?? DEFAULT_REHEARSAL_LIMITS;
   const timeoutMs = options.timeoutMs ?? limits.timeoutMs;
-  await cleanUpDrills(ctx, signal);
+  await removeCopies(ctx, options.note);
   run.start({ operation: 'rehearsal', trigger, revision: subject.revision, digest: '', hooks: [] });
   const deadline = new AbortController();
   const timeout = new Fault('REHEARSAL_INCONCLUSIVE', describeTimeLimit(timeoutMs));

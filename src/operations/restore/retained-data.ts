@@ -73,7 +73,7 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   return !GENERATION_FOLDER.test(`${path}/`) && generation.folders[path] === undefined;
 }
 
-/** Removes a folder in the stacks' directory. A controller without root needs the helper for other users' files. */
+/** Removes a folder in the stacks' directory. If only `archives.helperImage` is usable, it removes other users' files. */
 export async function removeDataFolder(
   { files, payloads, settings }: Dependencies,
   path: string,

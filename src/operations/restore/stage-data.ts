@@ -25,14 +25,15 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
     return found;
   };
-  const write = (host: Payloads, ...[open, into, options]: Parameters<Payloads['write']>) => {
+  const write = async (host: Payloads, ...[open, into, options]: Parameters<Payloads['write']>) => {
     const label = into.kind === 'volume' ? `volume ${into.name}` : `folder ${basename(into.path)}`;
-    return journal.withProgress((report) =>
+    const written = await journal.withProgress((report) =>
       host.write(open, into, {
         ...options,
         onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, options.expected.plainBytes),
       }),
     );
+    for (const lost of written.notRestored) journal.note(`${label}: not restored: ${lost}`);
   };
   const isStaged = (name: string): boolean => journal.record.staged.includes(name);
   const markStaged = (name: string, kind: string): void =>
@@ -57,12 +58,11 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     else {
       const expected = findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload);
       const open = () => archives.store.readBlob(expected.blob.digest, signal);
-      const { notRestored } = await write(payloads, open, volume, {
+      await write(payloads, open, volume, {
         signal,
         expected,
         assertOwnership: assertLeasesHeld,
       });
-      for (const lost of notRestored) journal.note(`volume ${staged.name}: not restored: ${lost}`);
     }
     markStaged(staged.name, 'volume');
   }

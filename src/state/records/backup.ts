@@ -25,7 +25,16 @@ export interface ReusablePayload {
   readonly readAtMs: number;
   readonly stored: Pick<
     PayloadRecord,
-    'format' | 'blob' | 'plainDigest' | 'plainBytes' | 'contentBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
+    | 'format'
+    | 'blob'
+    | 'plainDigest'
+    | 'plainBytes'
+    | 'contentBytes'
+    | 'entries'
+    | 'root'
+    | 'ownerBase'
+    | 'way'
+    | 'notCaptured'
   >;
 }
 

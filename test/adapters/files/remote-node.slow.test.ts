@@ -1,4 +1,5 @@
 // What only a remote node needs. project-folder.slow.test.ts runs the rules for tracked files against it too.
+
 import { createHash } from 'node:crypto';
 import {
   mkdirSync,
@@ -11,12 +12,16 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { measurePath } from '../../../src/adapters/disks/local-disk.ts';
 import { localPlaintextFiles } from '../../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../../src/adapters/files/project-folder.ts';
+import { NodeReader } from '../../../src/adapters/files/remote/node-reader.ts';
 import { runProgram } from '../../../src/adapters/files/remote/node-writer.ts';
+import { ReadSession } from '../../../src/adapters/files/remote/read-session.ts';
 import { RemoteFolders } from '../../../src/adapters/files/remote/remote-folders.ts';
 import { RemoteHostFiles } from '../../../src/adapters/files/remote/remote-host-files.ts';
 import { RemoteNode } from '../../../src/adapters/files/remote/remote-node.ts';
@@ -210,4 +215,24 @@ test('host paths follow absolute links, and a dangling link is not a missing pat
   expect(await host.inspect(join(state, 'link/none'))).toBeNull();
   await expect(host.inspect(join(state, 'dangling/data'))).rejects.toMatchObject({ code: 'OVERLAY_UNAVAILABLE' });
   expect((await Array.fromAsync(host.walk(join(state, 'link')))).map(({ path }) => path)).toEqual(['', 'data']);
+});
+
+test('a file is missing only if it is, whatever words `stat` has for its errors', async () => {
+  const session = new ReadSession(direct.helpers);
+  const reader = new NodeReader('attic', {
+    run: async (call) =>
+      call.command.includes('stat')
+        ? { exitCode: 123, stdout: Buffer.alloc(0), stderr: 'stat: os error\n' }
+        : session.run(call),
+  });
+  expect(await reader.lstat(join(state, 'absent'))).toBeNull();
+  await expect(reader.lstat(state)).rejects.toMatchObject({ code: 'FILES_FAILED' });
+  await session.close();
+});
+
+test('times are exact, and the disk is measured', async () => {
+  const { mtimeNs, ctimeNs } = await lstat(state, { bigint: true });
+  expect(await node.reader.lstat(state)).toMatchObject({ mtimeNs, ctimeNs });
+  const space = await node.reader.measureDisk(state);
+  expect(space!.totalBytes! / (await measurePath(state)).totalBytes!).toBeCloseTo(1, 1);
 });

@@ -1,13 +1,12 @@
 // Tests the permission checks that come before a backup or restore.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { findUnreadableEntry, findUnwritablePath } from '../../../src/adapters/payload/access-checks.ts';
+import { findUnwritablePath } from '../../../src/adapters/payload/access-checks.ts';
 import type { DataHost } from '../../../src/adapters/payload/data-host.ts';
 
-const { signal } = new AbortController();
 let root: string;
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'wlt-access-'));
@@ -21,7 +20,7 @@ it('names a file that this user may not read, unless it is excluded', () => {
   // Root may read everything, so the check runs in a process that gives that up.
   const script = `const { findUnreadableEntry } = await import(process.argv[1]);
     if (process.getuid() === 0) process.setuid(65534);
-    const find = (exclude) => findUnreadableEntry(process.argv[2], { exclude, owner: null });
+    const find = (exclude) => findUnreadableEntry(process.argv[2], { exclude });
     console.log(JSON.stringify([await find([]), await find(['db/t*'])]));`;
   const module = join(import.meta.dirname, '../../../src/adapters/payload/access-checks.ts');
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', script, module, root], {
@@ -29,13 +28,6 @@ it('names a file that this user may not read, unless it is excluded', () => {
   });
   expect(JSON.parse(output)).toEqual([expect.stringContaining('db/table'), null]);
 }, 120_000);
-
-it('names an owner that a copy could not keep', async () => {
-  const { uid, gid } = statSync(root);
-  const find = (owner: number) =>
-    findUnreadableEntry(root, { signal, exclude: ['db'], owner: { uid: owner, gids: [gid] } });
-  expect([await find(uid), await find(uid + 1)]).toEqual([null, expect.stringContaining(`${uid}:${gid}`)]);
-});
 
 it.each([
   ['folder', '/srv/data', 'read-only', true, false],
@@ -51,8 +43,6 @@ it.each([
       inspect: async (asked: string) => (asked === '/srv/data' ? {} : null),
       findWriteRefusal: async (asked: string) => (asked === '/srv/data' ? refusal : null),
     } as unknown as DataHost;
-    expect((await findUnwritablePath(host, { kind, path, within: '/srv' }, async () => hasHelper)) === null).toBe(
-      isAllowed,
-    );
+    expect((await findUnwritablePath(host, { kind, path, within: '/srv' }, hasHelper)) === null).toBe(isAllowed);
   },
 );

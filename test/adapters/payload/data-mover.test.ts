@@ -1,4 +1,6 @@
-// Tests the moves of folders and files that need no engine.
+// Tests the moves of folders and files on this host. The engine only says where its data is.
+
+import { once } from 'node:events';
 import {
   existsSync,
   mkdirSync,
@@ -10,6 +12,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -21,6 +24,7 @@ import type { Payloads } from '../../../src/ports/payloads.ts';
 const never = new AbortController().signal;
 let root: string;
 let mover: Payloads;
+let engine: Server;
 
 const at = <Kind extends 'folder' | 'file'>(kind: Kind, path: string) => ({
   kind,
@@ -33,15 +37,20 @@ function write(path: string, text: string, mode = 0o644): void {
   writeFileSync(join(root, path), text, { mode });
 }
 
-beforeEach(() => {
+beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'wlt-mover-'));
   write('tree/live/sub/file', 'live');
   write('outside/file', 'outside');
-  const host = resolveEngineHost({ DOCKER_HOST: `unix://${root}/absent.sock` });
-  mover = openPayloads({ host, programs: { run, spawnStream }, helperImage: null, isRoot: false });
+  write('engine-id', 'one');
+  const facts = { ApiVersion: '1.45', MinAPIVersion: '1.24', Version: '26.1', ID: 'one', DockerRootDir: root };
+  engine = createServer((_, response) => response.end(JSON.stringify(facts))).listen(`${root}/engine.sock`);
+  await once(engine, 'listening');
+  const host = resolveEngineHost({ DOCKER_HOST: `unix://${root}/engine.sock` });
+  mover = openPayloads({ host, programs: { run, spawnStream }, helperImage: null, isRoot: true });
 });
-afterEach(() => {
+afterEach(async () => {
   mover.close();
+  await once(engine.close(), 'close');
   rmSync(root, { recursive: true });
 });
 

@@ -531,15 +531,12 @@ describe('reading a bind mount of the project folder', () => {
     expect(fault.code).toBe('PAYLOAD_MISSING');
   });
 
-  it('reads and restores a folder of its own without root', async () => {
-    const within = join(engine.dir, 'project');
-    const path = join(within, 'conf');
-    mkdirSync(path, { recursive: true });
-    writeFileSync(join(path, 'app.conf'), 'port=1');
-    const { blob, facts } = await read(payloads({ isRoot: false }), { kind: 'folder', path, within });
-    rmSync(path, { recursive: true });
-    const written = await write(payloads({ isRoot: false }), blob, facts, { kind: 'folder', path, within });
-    expect(written).toMatchObject({ way: 'host-path', verifiedBy: 'bytes' });
+  it('finds out in advance that a folder is out of reach without root and without a helper', async () => {
+    const source = { kind: 'folder', path: engine.add('data'), within: engine.dir } as const;
+    const unprivileged = payloads({ isRoot: false });
+    expect((await catchFault(unprivileged.assertReadable!(source, { signal: never }))).code).toBe('PAYLOAD_NO_WAY');
+    expect(await unprivileged.findWriteObstacle!(source, never)).not.toBeNull();
+    expect(await unprivileged.findWriteObstacle!(source, never, { isDirect: true })).toBeNull();
   });
 
   it('follows no link out of the project folder', async () => {

@@ -10,8 +10,6 @@ import { buildTarCreateArguments } from '../../../src/adapters/payload/tar-comma
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../src/core/archive/payload.ts';
-import { assertRestorableEntries } from '../../../src/operations/archive/check-entries.ts';
-import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { sealContent } from '../../../src/operations/archive/sealed-content.ts';
 import { chunksOf } from '../../adapters/archive/store-fixture.ts';
 import { buildTar, file, folder } from '../../adapters/payload/tar-builder.ts';
@@ -195,21 +193,4 @@ it('does not verify an earlier archive with a path that is too long, but gives b
   expect(sim.deps.state.archive.verifiedAtMs.get(id)).toBeNull();
   expect((await run('extract', id, 'data', '--to', out)).code).toBe(1);
   expect(read('data/two')).toBe('second');
-});
-
-it('finds the owners that a restore without root cannot keep', async () => {
-  const archives = sim.deps.archives!;
-  const tar = buildTar([folder('./'), file('./table', '', { uid: 999 })]);
-  const check = async (kind: 'bind' | 'volume') => {
-    const { manifest } = await readArchive(archives, await putArchive([await putPayload('data', tar, { kind })]));
-    return assertRestorableEntries(
-      archives,
-      archives.store,
-      manifest,
-      { uid: 0, gids: [0] },
-      new AbortController().signal,
-    );
-  };
-  await expect(check('bind')).rejects.toMatchObject({ code: 'PAYLOAD_NO_WAY' });
-  await expect(check('volume')).resolves.toBeUndefined();
 });

@@ -1,5 +1,5 @@
 // Tests on the simulator that drills never affect live stacks and leave nothing behind.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
@@ -37,6 +37,19 @@ describe('a drill', () => {
     expect(world.sim.deps.state.archive.drilledAtMs.get(archiveIds['api']!)).toBe(done.atMs);
     expect(world.sim.deps.state.archive.drilledAtMs.get(archiveIds['pg']!)).toBeNull();
     expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
+  });
+
+  it('is not blocked by the copy of another stack that cannot be removed', async () => {
+    const { world } = await deployShop();
+    const { files, state } = world.sim.deps;
+    const stuck = { id: '0', stack: 'blog', startedAtMs: 0, archives: [], names: ['blog-drill'], pinsBefore: {} };
+    state.archive.activeDrills.put(stuck.id, stuck);
+    const removeFolder = files.removeFolder.bind(files);
+    vi.spyOn(files, 'removeFolder').mockImplementation((path) =>
+      path.endsWith('/blog-drill') ? Promise.reject(new Fault('FILES_FAILED', 'busy')) : removeFolder(path),
+    );
+    expect((await run(world)).outcome).toBe('verified');
+    expect(state.archive.activeDrills.list()).toEqual([stuck]);
   });
 
   it('records the failure and cleans up if the test hooks fail', async () => {

@@ -7,6 +7,7 @@ import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
 import type { HelperImage } from './helper-image.ts';
+import { GNU_PROGRAMS } from './image-archive.ts';
 import { FILES_HELPER, helperLabel, helperOwnerLabel } from './temporary-container.ts';
 
 /** A private folder in memory, which ends with the container. */
@@ -140,7 +141,7 @@ export class HelperContainers {
   /** The programs of BusyBox have the same names, but not the options that make a write safe. */
   async #verifyPrograms(container: string): Promise<void> {
     if (this.#areProgramsVerified) return;
-    for (const program of ['tar', 'find', 'cp'])
+    for (const program of GNU_PROGRAMS)
       if (!(await this.#exec(container, { command: [program, '--version'] })).stdout.includes('(GNU '))
         throw this.image.createFault(`it has no GNU \`${program}\``);
     this.#areProgramsVerified = true;

@@ -1,5 +1,5 @@
 // Makes sure that a node's engine has the helper image: the configured one, or one built from the controller's programs.
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { Programs } from '../../process/run.ts';
 import type { ApiClient } from '../api/client.ts';
 import { buildImageArchive, type ImageArchive, OWN_ARCHITECTURE } from './image-archive.ts';
@@ -34,6 +34,11 @@ export class HelperImage {
       this.#pending = null;
     });
     return this.#pending;
+  }
+
+  /** Throws the engine's error if it cannot tell. */
+  async isAvailable(): Promise<boolean> {
+    return (await this.ensure().catch(ignoreCodes('HELPER_IMAGE_UNAVAILABLE'))) !== null;
   }
 
   get isConfigured(): boolean {

@@ -1,6 +1,6 @@
-// Builds the helper image from the controller's own GNU programs and their libraries, so that it needs no registry.
+// Builds the helper image from the controller's own programs and their libraries, so that it needs no registry.
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import type { Programs } from '../../process/run.ts';
@@ -11,6 +11,9 @@ export const HELPER_PROGRAMS = [
   ...['tar', 'find', 'xargs', 'cat', 'chmod', 'chown', 'cp', 'dd', 'df', 'du', 'env', 'ln', 'mkdir', 'mv'],
   ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'sleep', 'stat', 'sync', 'test', 'timeout'],
 ] as const;
+
+/** The other programs may also be those of uutils. */
+export const GNU_PROGRAMS = ['tar', 'find', 'cp'] as const;
 
 /** Docker's name for the controller's CPU architecture. */
 export const OWN_ARCHITECTURE: string =
@@ -39,19 +42,17 @@ export async function buildImageArchive(run: Programs['run']): Promise<ImageArch
       deadlineMs: RUN_TIMEOUT_MS,
       signal: AbortSignal.timeout(RUN_TIMEOUT_MS),
     }).then(({ stdout }) => stdout);
-  for (const name of ['tar', 'find', 'cp'])
+  for (const name of GNU_PROGRAMS)
     if (!(await readOutput(programs.get(name)!, ['--version'])).includes('(GNU '))
       throw new Error(`the controller's \`${name}\` is not the GNU version`);
   const linked = await readOutput(findProgram('ldd'), [...programs.values()]);
   const libraries = [
     ...new Set([...linked.matchAll(/^\s+(?:\S+ => )?(\/\S+) \(0x/gm)].map((match) => match[1]!)),
   ].sort();
-  const layer = packTar(
-    await Promise.all([
-      ...[...programs].map(([name, path]) => readEntry(path, `/usr/bin/${name}`)),
-      ...libraries.map((path) => readEntry(path, path)),
-    ]),
-  );
+  const layer = packTar([
+    ...(await readPrograms(programs)),
+    ...(await Promise.all(libraries.map((path) => readEntry(path, path)))),
+  ]);
   // The image has no cache for the dynamic linker.
   const libraryPath = [...new Set(libraries.map((path) => dirname(path)))].join(':');
   const config = encodeJson({
@@ -72,9 +73,27 @@ function findProgram(name: string): string {
     '/bin',
     ...(process.env['PATH'] ?? '').split(':').filter((folder) => isAbsolute(folder)),
   ];
-  const path = folders.map((folder) => join(folder, name)).find((candidate) => existsSync(candidate));
+  // Where uutils is the default, Ubuntu keeps the GNU programs under names such as `gnustat`.
+  const path = folders
+    .flatMap((folder) => [join(folder, `gnu${name}`), join(folder, name)])
+    .find((candidate) => existsSync(candidate));
   if (path === undefined) throw new Error(`the controller has no \`${name}\``);
   return path;
+}
+
+/** uutils is one large program with many names, so it is packed only once. */
+async function readPrograms(programs: ReadonlyMap<string, string>): Promise<TarEntry[]> {
+  const namesByInode = new Map<string, string>();
+  const entries: TarEntry[] = [];
+  for (const [name, path] of programs) {
+    const { dev, ino } = await stat(path, { bigint: true });
+    const packed = namesByInode.get(`${dev}:${ino}`);
+    if (packed === undefined) {
+      namesByInode.set(`${dev}:${ino}`, name);
+      entries.push(await readEntry(path, `/usr/bin/${name}`));
+    } else entries.push({ path: `usr/bin/${name}`, kind: 'link', content: Buffer.from(packed) });
+  }
+  return entries;
 }
 
 async function readEntry(source: string, target: string): Promise<TarEntry> {

@@ -1,6 +1,7 @@
 // Reads the file system of another host. Paths are the node's, and only "no such file" ever counts as missing.
 import { constants } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { type DiskSpace, toDiskSpace } from '../../../core/disk-space.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { HelperResult } from '../../docker/helper/helper-containers.ts';
 import { type TarEntry, unpackTar } from '../../docker/helper/tar-format.ts';
@@ -21,7 +22,9 @@ interface NodeFile {
 
 export type Lstat = (path: string) => Promise<NodeStats | null>;
 
-const STAT_FORMAT = '%n\\0%f %s %i %u %g %h %.9Y %.9Z %.9W\\0';
+/** The fractions of seconds come from the readable times, because uutils ignores or rounds a precision such as `%.9Z`. */
+const STAT_FORMAT = '%n\\0%f %s %i %u %g %h,%Y %y,%Z %z,%W %w\\0';
+/** The wording of the GNU programs, of which only `find` is sure to be one. */
 const MISSING = /: (?:No such file or directory|Not a directory|Too many levels of symbolic links)$/;
 const MAX_LINK_HOPS = 40;
 const MAX_BATCH_BYTES = 32n * 1024n * 1024n;
@@ -122,6 +125,15 @@ export class NodeReader {
     throw this.#createFault(`${path} leads through too many links`);
   }
 
+  /** Measures the file system that holds a path. Returns null if the path does not exist. */
+  async measureDisk(path: string): Promise<DiskSpace | null> {
+    const { path: real } = await this.resolve(path);
+    const [, text] = await this.#query(['stat', '-f', '--printf=%n\\0%S %b %f %a %c %d\\0', '--'], [real]);
+    if (!text) return null;
+    const [bsize = 0, blocks = 0, bfree = 0, bavail = 0, files = 0, ffree = 0] = text.split(' ').map(Number);
+    return toDiskSpace({ bsize, blocks, bfree, bavail, files, ffree });
+  }
+
   readonly #linkTargets = new Map<string, { readonly ctimeNs: bigint; readonly target: string }>();
 
   async #readLink(path: string, { ctimeNs }: NodeStats): Promise<string> {
@@ -135,17 +147,22 @@ export class NodeReader {
 
   /** Runs a program on the paths, and returns the NUL-separated fields of its output. */
   async #query(command: readonly string[], paths: readonly string[]): Promise<string[]> {
-    const stdin = encodePaths(paths);
     const result = await this.#session.run({
       command: ['xargs', '-0', ...command],
-      stdin,
+      stdin: encodePaths(paths),
       timeoutMs: METADATA_TIMEOUT_MS,
     });
-    const errors = result.stderr.split('\n').filter((line) => line !== '');
-    const isExpected = result.exitCode === 0 || (result.exitCode === SOME_FAILED && errors.length > 0);
-    const unexpected = errors.find((line) => !MISSING.test(line));
-    if (!isExpected || unexpected !== undefined) throw this.#createFault(unexpected ?? describeExit(result));
-    return result.stdout.toString().split('\0');
+    const fields = result.stdout.toString().split('\0');
+    const failure = findFailure(result);
+    if (failure === null) return fields;
+    const answered = new Set(fields);
+    const unanswered = paths.filter((path) => !answered.has(NODE_ROOT + path));
+    if (command[0] !== 'stat' || result.exitCode !== SOME_FAILED || unanswered.length === 0)
+      throw this.#createFault(failure);
+    // Another `stat` has other words for a missing file, so `find` has to confirm that these are missing.
+    const [existing] = await this.#query(['-I{}', 'find', '{}', '-maxdepth', '0', '-print0'], unanswered);
+    if (existing) throw this.#createFault(failure);
+    return fields;
   }
 
   async #fetch(paths: readonly string[]): Promise<ReturnType<typeof unpackTar>> {
@@ -181,14 +198,28 @@ export const listPathChain = (path: string): string[] =>
 export const describeExit = ({ exitCode, stderr }: HelperResult): string =>
   stderr.trim().slice(0, 500) || `the helper container's command exited with code ${exitCode}`;
 
+/** Returns null if the command succeeded for all the paths that exist. */
+function findFailure(result: HelperResult): string | null {
+  const errors = result.stderr.split('\n').filter((line) => line !== '');
+  const isExpected = result.exitCode === 0 || (result.exitCode === SOME_FAILED && errors.length > 0);
+  return errors.find((line) => !MISSING.test(line)) ?? (isExpected ? null : describeExit(result));
+}
+
+/** Parses the seconds followed by the readable time. An unknown time is zero. */
+function parseTimeNs(text: string): bigint {
+  const [, seconds = '0', fraction = ''] = /^(-?\d+)\S* [^.]*\.(\d{1,9})/.exec(text) ?? [];
+  return BigInt(seconds + fraction.padEnd(9, '0'));
+}
+
 const encodePaths = (paths: readonly string[]): Buffer =>
   Buffer.from([...new Set(paths)].map((path) => `${NODE_ROOT}${path}\0`).join(''));
 
 function parseStats(text: string): NodeStats {
-  const [hexMode, ...numbers] = text.split(' ');
+  const [facts = '', ...times] = text.split(',');
+  const [hexMode, ...numbers] = facts.split(' ');
   const mode = Number.parseInt(hexMode!, 16);
-  const [size = 0n, ino = 0n, uid = 0n, gid = 0n, nlink = 0n, mtimeNs = 0n, ctimeNs = 0n, birthtimeNs = 0n] =
-    numbers.map((number) => BigInt(number.replace('.', '')));
+  const [size = 0n, ino = 0n, uid = 0n, gid = 0n, nlink = 0n] = numbers.map(BigInt);
+  const [mtimeNs = 0n, ctimeNs = 0n, birthtimeNs = 0n] = times.map(parseTimeNs);
   const isType = (type: number) => (): boolean => (mode & constants.S_IFMT) === type;
   return {
     ...{ size, ino, uid, gid, nlink, mtimeNs, ctimeNs, birthtimeNs },

@@ -2,7 +2,7 @@
 // which the Compose client reads env files and seccomp profiles. Only the node's files count for drift and conflicts.
 import { dirname, join, relative, resolve } from 'node:path';
 import { parseLine } from '../../../core/state/file-record.ts';
-import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../../ports/files.ts';
+import type { ChangedFile, FileConflict, Files, FilesInput, NumericUser, Written } from '../../../ports/files.ts';
 import { FileDrift } from '../file-drift.ts';
 import { listConflicts } from '../file-plan.ts';
 import { asFilesFault } from '../files-fault.ts';
@@ -31,16 +31,26 @@ export class RemoteFolders implements Files {
     this.#local = local;
   }
 
-  async materialize(input: MaterializeInput): Promise<Written> {
+  materializeOnNode(input: MaterializeInput, defaultOwner?: NumericUser): Promise<Written> {
     const { directory, files } = input;
-    const written = await this.#node.write(
+    return this.#node.write(
       directory,
       async (writer) => {
         for (const file of files) checkPath(file.path);
-        return new RemoteMaterialization(input, await openRemoteView(this.#node.reader, directory), writer).run();
+        return new RemoteMaterialization(
+          input,
+          await openRemoteView(this.#node.reader, directory),
+          writer,
+          defaultOwner,
+        ).run();
       },
       input,
     );
+  }
+
+  async materialize(input: MaterializeInput): Promise<Written> {
+    const { directory } = input;
+    const written = await this.materializeOnNode(input);
     if (this.#node.findStackDir(directory) !== dirname(directory)) return written;
     await this.#updateLocalCopy(input).catch((error: unknown) => {
       input.onPartialWrite?.(written);
@@ -157,6 +167,10 @@ export class RemoteFolders implements Files {
     const stackDir = this.#node.findStackDir(path);
     // The Compose client needs its project directory too.
     if (stackDir !== null) await this.#local.ensureFolder(path);
+    await this.ensureOnNode(path);
+  }
+
+  async ensureOnNode(path: string): Promise<void> {
     if (await this.exists(path)) return;
     // The engine creates the folder that a writer mounts.
     await this.#node.write(path, (writer) => writer.runOrThrow([{ folder: '', actions: [] }]));
@@ -167,12 +181,16 @@ export class RemoteFolders implements Files {
   }
 
   async removeFolder(path: string): Promise<void> {
+    await this.removeOnNode(path);
+    // This also refuses a path outside the stacks' folders.
+    await this.#local.removeFolder(path);
+  }
+
+  async removeOnNode(path: string): Promise<void> {
     const folder = resolve(path);
     if (this.#node.findStackDir(folder) !== null && (await this.exists(folder))) {
       const remove = runProgram('rm', '-rf', `./${getBaseName(folder)}`);
       await this.#node.write(dirname(folder), (writer) => writer.runOrThrow([{ folder: '', actions: [remove] }]));
     }
-    // This also refuses a path outside the stacks' folders.
-    await this.#local.removeFolder(path);
   }
 }

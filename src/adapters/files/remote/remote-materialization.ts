@@ -46,13 +46,16 @@ export class RemoteMaterialization {
   readonly #input: MaterializeInput;
   readonly #view: RemoteView;
   readonly #writer: NodeWriter;
+  readonly #defaultOwner: NumericUser | undefined;
   readonly #written: Record<string, string> = {};
   /** The records of the files changed so far, by path. A removed file has null. */
   readonly #changed = new Map<string, string | null>();
   /** While this is set, only the stored intent covers what may have been written. */
   #isOutcomeUnknown = false;
 
-  constructor(input: MaterializeInput, view: RemoteView, writer: NodeWriter) {
+  /** `defaultOwner` gets the new entries that no service's user needs. Without it, they belong to root. */
+  constructor(input: MaterializeInput, view: RemoteView, writer: NodeWriter, defaultOwner?: NumericUser) {
+    this.#defaultOwner = defaultOwner;
     this.#input = input;
     this.#view = view;
     this.#writer = writer;
@@ -118,7 +121,7 @@ export class RemoteMaterialization {
   #getAccess(path: string): { readonly owner: NumericUser | undefined; readonly modeBits: number } {
     const users = (this.#input.writable ?? []).flatMap((mount) => (isWithin(path, mount.path) && mount.user) || []);
     const isShared = this.#writer.isPrivate && users.some(({ uid }) => uid !== users[0]!.uid);
-    return { owner: users[0], modeBits: isShared ? 0o222 : 0 };
+    return { owner: users[0] ?? this.#defaultOwner, modeBits: isShared ? 0o222 : 0 };
   }
 
   /** The engine creates the folder when the writer mounts it. */

@@ -1,25 +1,42 @@
 // Sends each call of a node's file ports to this host or to the node, depending on the path and on the probe.
+
 import { resolve } from 'node:path';
+import type { OwnerBase } from '../../../core/archive/owner-shift.ts';
 import { isWithin } from '../../../core/paths.ts';
 import type { Files } from '../../../ports/files.ts';
 import type { HostFiles, HostPaths } from '../../../ports/host-files.ts';
 import type { NodePorts } from '../../../ports/node.ts';
 import type { PlaintextFiles } from '../../../ports/plaintext-files.ts';
+import { remapUsers } from '../remap-users.ts';
 import { RemoteFolders } from './remote-folders.ts';
 import { RemoteHostFiles } from './remote-host-files.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { RemotePlaintextFiles } from './remote-plaintext-files.ts';
+import { type HelperAccess, openUnprivilegedFiles, openUnprivilegedHostPaths } from './unprivileged-ports.ts';
 
 export type FilePorts = Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles'>;
 
 export type Access = 'read' | 'write';
 
+export interface RouteOptions {
+  isShared(access: Access): Promise<boolean>;
+  readOwnerBase(): Promise<OwnerBase | null>;
+  /** Set if this process is not root. */
+  readonly helper: HelperAccess | null;
+  readonly nodeOverlay: string | undefined;
+}
+
 export function routeFilePorts(
   local: FilePorts,
   node: RemoteNode,
-  isShared: (access: Access) => Promise<boolean>,
-  nodeOverlay?: string,
+  { isShared, readOwnerBase, helper, nodeOverlay }: RouteOptions,
 ): FilePorts {
+  const own = helper
+    ? {
+        files: openUnprivilegedFiles(local.files, node, helper),
+        hostFiles: openUnprivilegedHostPaths(local.hostFiles, node, helper),
+      }
+    : local;
   const remote = {
     files: new RemoteFolders(node, local.files),
     plaintextFiles: new RemotePlaintextFiles(node, local.plaintextFiles),
@@ -35,14 +52,17 @@ export function routeFilePorts(
     return (isControllers && node.findStackDir(path) === null) || (await isShared(access));
   }
   const getFiles = async (path: string, access: Access): Promise<Files> =>
-    ((await isLocal(path, access)) ? local : remote).files;
+    ((await isLocal(path, access)) ? own : remote).files;
   const getPlaintext = async (access: Access): Promise<PlaintextFiles> =>
     ((await isShared(access)) ? local : remote).plaintextFiles;
-  const getHost = async (path: string): Promise<HostPaths> =>
-    ((await isLocal(path, 'read')) ? local : remote).hostFiles;
+  const getHost = async (path: string): Promise<HostPaths> => ((await isLocal(path, 'read')) ? own : remote).hostFiles;
 
   const files: Files = {
-    materialize: async (input) => (await getFiles(input.directory, 'write')).materialize(input),
+    async materialize(input) {
+      const target = await getFiles(input.directory, 'write');
+      if (!input.writable?.length) return await target.materialize(input);
+      return await target.materialize({ ...input, writable: remapUsers(input.writable, await readOwnerBase()) });
+    },
     conflicts: async (input) => (await getFiles(input.directory, 'read')).conflicts(input),
     changed: async (directory, written) => (await getFiles(directory, 'read')).changed(directory, written),
     saveCopy: async (directory, path, saveTo) => (await getFiles(directory, 'write')).saveCopy(directory, path, saveTo),

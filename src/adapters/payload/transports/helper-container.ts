@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { ApiClient } from '../../docker/api/client.ts';
 import { classifyEngineError } from '../../docker/engine-errors.ts';
 import { helperLabel, helperOwnerLabel, removeHelper } from '../../docker/helper/temporary-container.ts';
@@ -43,15 +43,16 @@ export function openHelperContainerTransport(options: {
   readonly env: Readonly<Record<string, string>>;
   /** An image that contains GNU tar. It is never pulled. */
   readonly image: string | null;
-  /** Provides the image to use if the engine lacks `image`. Returns null if there is none. */
+  /** Provides the image for all that `image` cannot do. Returns null if there is none. */
   readonly ensureNodeImage: () => Promise<string | null>;
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
 }): PayloadTransport & HelperCommands & { removeAbandoned(): Promise<void> } {
   const { programs, client, env, stallMs } = options;
-  /** The image that the last check has selected. */
+  /** The images for tar and for other programs, as the last checks have selected them. */
   let image = options.image;
+  let commandImage = options.image;
   /** The containers that could not be removed because the connection was lost. They may still be running. */
   const abandoned = new Set<string>();
   const gnuTarByImage = new Map<string, boolean>();
@@ -63,7 +64,7 @@ export function openHelperContainerTransport(options: {
     mode: 'read' | 'write',
     capabilities: readonly string[],
     program = 'tar',
-    imageName = image,
+    imageName = program === 'tar' ? image : commandImage,
     source?: PayloadLocation,
   ): string[] {
     return [
@@ -79,6 +80,8 @@ export function openHelperContainerTransport(options: {
       // A log driver would store a copy of the whole tar stream.
       '--log-driver=none',
       '--user=0:0',
+      // Under userns-remap, only the host's root can read every file and keep every owner.
+      '--userns=host',
       `--workdir=${source ? SOURCE_MOUNT_POINT : '/'}`,
       '--read-only',
       '--security-opt=no-new-privileges',
@@ -182,6 +185,9 @@ export function openHelperContainerTransport(options: {
   }
 
   async function canRunCommands(signal: AbortSignal): Promise<boolean> {
+    const builtIn = await options.ensureNodeImage().catch(ignoreCodes('HELPER_IMAGE_UNAVAILABLE'));
+    commandImage = builtIn ?? image;
+    if (builtIn !== null) return true;
     hasCommands ||=
       (await runCommand(null, ['find', '/', '-maxdepth', '0'], signal)) === null &&
       (await runCommand(null, ['sync', '-f', '/proc'], signal)) === null;
@@ -224,10 +230,10 @@ export function openHelperContainerTransport(options: {
       target: MOUNT_POINT,
       async run([program, ...operands]) {
         const name = newName();
-        const start = buildRunArguments(name, target, 'write', WRITE_CAPABILITIES, program, image, source);
+        const start = buildRunArguments(name, target, 'write', WRITE_CAPABILITIES, program, commandImage, source);
         const { exitCode, stdout, stderr } = await runToEnd(name, [...start, ...operands], signal, COMMAND_TIMEOUT_MS);
         const failure = stderr.trim().slice(0, 500) || `${program} exited with code ${exitCode}`;
-        throwIfFailed('read the excluded paths of', source, exitCode === 0 ? null : failure);
+        throwIfFailed(`run \`${program}\` in`, source, exitCode === 0 ? null : failure);
         return stdout;
       },
     }),

@@ -1,5 +1,4 @@
-// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host, except
-// for folders that this user may access.
+// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host.
 import { access, lstat } from 'node:fs/promises';
 import { Fault } from '../../../core/fault.ts';
 import type { ApiClient } from '../../docker/api/client.ts';
@@ -25,8 +24,6 @@ export function openHostPathTransport(options: {
   readonly isRoot: boolean;
   /** Whether the engine shares this process's file system. */
   readonly isShared: () => Promise<boolean>;
-  /** Tries a folder without being root. Only the files that this user may read or own can be transferred then. */
-  readonly isUnprivileged?: boolean;
   readonly stallMs: number;
 }): PayloadTransport {
   const { programs, client, stallMs } = options;
@@ -62,10 +59,6 @@ export function openHostPathTransport(options: {
     fidelity: 'exact',
     async findObstacle(location, { signal }) {
       if (!(await options.isShared())) return 'the Docker engine is on another host';
-      if (options.isUnprivileged) {
-        if (!client.host.url.startsWith('unix:')) return 'the Docker engine is on another host';
-        return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
-      }
       if (!options.isRoot) return 'Windlass is not running as root';
       if (location.kind === 'volume' && !location.isAtMountpoint)
         return 'the volume is mounted only while a container uses it';

@@ -344,8 +344,7 @@ const Archives = Type.Object(
     helperImage: Type.Optional(
       Type.String({
         pattern: '^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,400}$',
-        description:
-          'a local image with GNU tar, used to read and write data that the controller cannot access directly',
+        description: 'a local image with GNU tar, which reads and writes data in place of the built-in helper image',
       }),
     ),
   },

@@ -37,6 +37,7 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     stage: async (source, options) => (await forLocation(source).stage?.(source, options)) ?? null,
     fingerprint: async (source, options) => (await forLocation(source).fingerprint?.(source, options)) ?? null,
     measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
+    assertReadable: async (source, options) => forLocation(source).assertReadable?.(source, options),
     findReadObstacle: async (source, options) =>
       (await forLocation(source).findReadObstacle?.(source, options)) ?? null,
     measureData: async (location, signal) => forLocation(location).measureData(location, signal),

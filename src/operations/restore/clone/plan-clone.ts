@@ -203,7 +203,6 @@ export async function planClone(
     const check = {
       isCold: operation === 'move',
       skipped: operation === 'move' ? storage?.skipped : [],
-      mustOwn: isSameNode,
     };
     const backup = await checkBackup(
       ctx,

@@ -61,39 +61,44 @@ export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: Ab
   return (await cleaning.catch(ignoreCodes('LOCK_HELD'))) ?? [];
 }
 
-/** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
+/** The caller must hold the drill lease. It goes on after a failure, and throws the first one at the end. */
 export async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const records = listActiveDrills(ctx.deps.state, ctx.node.name);
+  const errors: unknown[] = [];
+  for (const record of records) await cleanUpDrill(ctx, record, signal).catch((error: unknown) => errors.push(error));
+  if (errors.length > 0) throw errors[0];
+  return records.map(({ stack }) => stack);
+}
+
+/** The record is deleted last, so the cleanup can be repeated. */
+async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, signal: AbortSignal): Promise<void> {
   const { state, store } = ctx.deps;
-  const cleaned: string[] = [];
-  for (const record of listActiveDrills(state, ctx.node.name)) {
-    const volumes = await recordAnonymousVolumes(ctx, record.id);
-    // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
-    // volumes of another project.
-    const names = [...record.names].reverse();
-    // The records of the restores outlast the stacks' own state, which an interrupted cleanup may have cleared.
-    const plans = [...state.request.restores.entries(`${DRILL_RESTORE_PREFIX}${record.id}-`).values()].map(
-      ({ plan }) => plan,
-    );
-    const onSwarm = plans.flatMap(({ target, volumeNodes }) => (volumeNodes ? [target, toFirstBootName(target)] : []));
-    for (const name of names) {
-      const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
-      state.clearStack(name, 'reset');
-      await runtime.remove({ project: getProjectName(name) }, signal);
-    }
-    for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
-    for (const plan of plans.filter(({ volumeNodes }) => volumeNodes))
-      for (const host of listFolderHosts(ctx.deps, plan))
-        for (const name of [plan.target, toFirstBootName(plan.target)])
-          await removeDataFolder(host, `${getStacksDir(host.settings.stateDir)}/${name}`, signal);
-    for (const name of names) await removeScratchStack(ctx, name, signal);
-    for (const volume of volumes) await requireArchiveTools(ctx.deps).payloads.removeVolume(volume, signal);
-    deleteRestoreRecords(state, record);
-    for (const run of store.runs({ stack: record.stack, outcome: 'running' }))
-      if (run.id === record.id) closeRun(ctx.deps, run);
-    state.archive.activeDrills.delete(record.id);
-    cleaned.push(record.stack);
+  signal.throwIfAborted();
+  const volumes = await recordAnonymousVolumes(ctx, record.id);
+  // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
+  // volumes of another project.
+  const names = [...record.names].reverse();
+  // The records of the restores outlast the stacks' own state, which an interrupted cleanup may have cleared.
+  const plans = [...state.request.restores.entries(`${DRILL_RESTORE_PREFIX}${record.id}-`).values()].map(
+    ({ plan }) => plan,
+  );
+  const onSwarm = plans.flatMap(({ target, volumeNodes }) => (volumeNodes ? [target, toFirstBootName(target)] : []));
+  for (const name of names) {
+    const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
+    state.clearStack(name, 'reset');
+    await runtime.remove({ project: getProjectName(name) }, signal);
   }
-  return cleaned;
+  for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
+  for (const plan of plans.filter(({ volumeNodes }) => volumeNodes))
+    for (const host of listFolderHosts(ctx.deps, plan))
+      for (const name of [plan.target, toFirstBootName(plan.target)])
+        await removeDataFolder(host, `${getStacksDir(host.settings.stateDir)}/${name}`, signal);
+  for (const name of names) await removeScratchStack(ctx, name, signal);
+  for (const volume of volumes) await requireArchiveTools(ctx.deps).payloads.removeVolume(volume, signal);
+  deleteRestoreRecords(state, record);
+  for (const run of store.runs({ stack: record.stack, outcome: 'running' }))
+    if (run.id === record.id) closeRun(ctx.deps, run);
+  state.archive.activeDrills.delete(record.id);
 }
 
 /** Only its container shows whose an anonymous volume is, so call this before any is removed or replaced. */

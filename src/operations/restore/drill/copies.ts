@@ -137,6 +137,11 @@ export async function restoreCopies(
   const { id, members } = request;
   const { state, clock } = ctx.deps;
   const copies = members.map(({ stack }) => toCopyName(ctx, stack));
+  // A copy that could not be removed stops only the drills that need its name, with the cause of that failure.
+  const isNameTaken = state.archive.activeDrills
+    .list()
+    .some(({ names }) => copies.some((copy) => names.includes(copy)));
+  if (isNameTaken) await cleanUpDrills(ctx, options.signal);
   await assertNamesFree(ctx, copies);
   // Store the record before creating anything, so that cleanup also works after a crash.
   state.archive.activeDrills.put(id, {

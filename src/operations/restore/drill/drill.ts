@@ -15,7 +15,6 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
-import { cleanUpDrills } from './clean-up.ts';
 import {
   archiveStatelessNeighbours,
   type CopyOptions,
@@ -56,7 +55,7 @@ async function runDrill(
 ): Promise<LastDrill> {
   const { deps } = ctx;
   const { signal, trigger = 'cli' } = options;
-  await cleanUpDrills(ctx, signal);
+  await removeCopies(ctx, options.note);
   const revision = deps.store.applied(stack)?.revision ?? '';
   const { id } = run.start({ operation: 'drill', trigger, revision, digest: '', hooks: [] });
   let archive = '';

@@ -19,8 +19,6 @@ import { createStoreNeed, type SpaceNeed, type StagedData } from './free-space.t
 export interface BackupCheck extends NextBackupOptions {
   /** An earlier archive of the same data, which shows how well it compresses. */
   readonly earlier: Manifest | null;
-  /** Set if the archive is then restored on the same node, where its folders must keep their owners. */
-  readonly mustOwn?: boolean;
 }
 
 export interface BackupNeeds {
@@ -49,7 +47,7 @@ export async function checkBackup(
   if (archives.directory !== undefined && (await ctx.deps.sharesFileSystem())) {
     // This process writes the store's files itself, so no helper container can stand in.
     const file = { kind: 'file', path: `${archives.directory}/lock`, within: archives.directory } as const;
-    const obstacle = await payloads.findWriteObstacle?.(file, signal);
+    const obstacle = await payloads.findWriteObstacle?.(file, signal, { isDirect: true });
     if (obstacle) throw noWayFault(obstacle);
   }
   const refuse = (error: unknown): never => {
@@ -69,11 +67,7 @@ export async function checkBackup(
   let storedBytes = 0;
   for (const captured of next.capture.captured) {
     const { source, exclude, identity, location } = captured;
-    const obstacle = await next.payloads?.findReadObstacle?.(source, {
-      signal,
-      exclude,
-      mustOwn: options.mustOwn === true,
-    });
+    const obstacle = await next.payloads?.findReadObstacle?.(source, { signal, exclude });
     if (obstacle) throw noWayFault(obstacle);
     const earlier = options.earlier?.payloads.find(
       ({ kind, name }) => kind === identity.kind && name === identity.name,

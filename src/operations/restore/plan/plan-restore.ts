@@ -10,7 +10,6 @@ import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
-import type { OwnerLimit } from '../../../ports/payloads.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
@@ -322,13 +321,11 @@ async function assertStageable(
   const hasFolders = manifest.payloads.some(isPathPayload);
   const within = getTreeDir(deps.settings.stateDir, target);
   const staging = { kind: 'file', path: `${within}/.generation`, within } as const;
-  let owner: OwnerLimit | null = null;
   for (const { payloads } of hasFolders ? listFolderHosts(deps, placed) : []) {
     const obstacle = await payloads?.findWriteObstacle?.(staging, signal);
     if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
-    owner ??= (await payloads?.findOwnerLimit?.(signal)) ?? null;
   }
-  await assertRestorableEntries(archives, archives.store, manifest, owner, signal);
+  await assertRestorableEntries(archives, archives.store, manifest, signal);
 }
 
 /**

@@ -113,7 +113,7 @@ async function findObstacle(
   const obstacle = await payloads.findWriteObstacle?.(live, signal);
   if (obstacle) return obstacle;
   if (!isCopied || live.kind !== 'folder' || (await payloads.findContents(live, signal)) !== 'filled') return null;
-  return (await payloads.findReadObstacle?.(live, { signal, mustOwn: true })) ?? null;
+  return (await payloads.findReadObstacle?.(live, { signal })) ?? null;
 }
 
 function findRestoredBytes(plan: RestorePlan, manifest: Manifest, { staged }: SwitchTarget): number {

@@ -50,7 +50,7 @@ export async function placeUndeclaredVolume(
   throw new Fault('PAYLOAD_NO_WAY', `cannot restore volume ${anonymous ? payload : name} in place: ${obstacle}`, {
     data: {
       volume: name,
-      cure: 'set `archives.helperImage` in windlass.yaml, run Windlass as root, or restore under another name with --target',
+      cure: 'set `nodes.NAME.helperImage` in windlass.yaml, or restore under another name with --target',
     },
   });
 }

@@ -1,0 +1,31 @@
+// The disks that Windlass and its engines fill.
+import type { DiskSpace } from '../core/disk-space.ts';
+
+export interface WatchedDisk {
+  readonly kind: 'state' | 'store' | 'replica' | 'restic' | 'docker';
+  /** The replica or the node. Empty for the other kinds. */
+  readonly name: string;
+  /** Returns null for a store without a limit, such as S3. */
+  measure(): Promise<DiskSpace | null>;
+}
+
+export interface EngineUsage {
+  /** Shared layers count once. */
+  readonly imageBytes: number;
+  /** `ownBytes` leaves out the layers that another image has too. */
+  readonly images: readonly { readonly id: string; readonly ownBytes: number; readonly isInUse: boolean }[];
+  readonly buildCacheBytes: number;
+}
+
+export interface EngineDisk extends Pick<WatchedDisk, 'measure'> {
+  readUsage(signal: AbortSignal): Promise<EngineUsage>;
+}
+
+export interface Disks {
+  /** The state directory comes first. */
+  readonly all: readonly WatchedDisk[];
+  /** By node. */
+  readonly engines: ReadonlyMap<string, EngineDisk>;
+  /** Whether writes to the state may be failing, so that the stored status may be out of date. */
+  isStateFull(): boolean;
+}
