@@ -5,7 +5,7 @@ import { Fault } from '../core/fault.ts';
 import { FLEET, getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
 import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
-import { removeUnusedBuiltImages } from '../operations/images/built-images.ts';
+import { removeUnusedImages } from '../operations/images/collect-images.ts';
 import { stopReplacedCopies } from '../operations/lifecycle/replaced-copies.ts';
 import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
@@ -223,5 +223,5 @@ async function collectGarbage({ ctx, reporter, stop }: ControllerScope, monitor:
   } catch (error) {
     reporter.logInternalError('removing expired pre-restore data', error);
   }
-  await removeUnusedBuiltImages(ctx, stop, (stack, message) => reporter.log(message, { stack }));
+  await removeUnusedImages(ctx, stop, (message, stack) => reporter.log(message, stack === undefined ? {} : { stack }));
 }

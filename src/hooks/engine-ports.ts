@@ -18,6 +18,8 @@ import { endMarkedCommand, runMarkedCommand } from './marked-command.ts';
 export interface HookAdapters {
   readonly engine: ContainerEngine;
   readonly jobs: JobRunner;
+  /** Pulls a job's missing image. Defaults to the engine's own pull. */
+  pull?(image: string, signal: AbortSignal): Promise<void>;
   http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
 }
 
@@ -185,7 +187,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
       } catch (error) {
         const image = error instanceof Fault && error.code === 'IMAGE_MISSING' ? error.data['image'] : undefined;
         if (typeof image !== 'string') throw error;
-        await runtime.pull(image, signal);
+        await (adapters.pull?.(image, signal) ?? runtime.pull(image, signal));
         await oneShots.start(input, signal);
       }
     },

@@ -7,7 +7,7 @@ import { isAncestryFault } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
-import { removeUnusedBuiltImages } from '../../operations/images/built-images.ts';
+import { removeUnusedImages } from '../../operations/images/collect-images.ts';
 import { overtakesJobs, stopCorrectedJobs, waitForJobs } from '../../operations/jobs/wait-for-jobs.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
 import { stopReachableCopies } from '../../operations/lifecycle/replaced-copies.ts';
@@ -139,8 +139,8 @@ export async function applyPlan(
   if (outcome && !options.stop?.aborted)
     await Promise.all(
       [...new Set(work.map(({ name }) => getNodeName(name)))].map((node) =>
-        removeUnusedBuiltImages(ctx.forNode(node), options.signal ?? new AbortController().signal, (stack, line) =>
-          note(`${stack}: ${line}`),
+        removeUnusedImages(ctx.forNode(node), options.signal ?? new AbortController().signal, (line, stack) =>
+          note(stack === undefined ? line : `${stack}: ${line}`),
         ),
       ),
     );

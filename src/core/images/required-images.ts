@@ -103,7 +103,7 @@ function requireDigest(service: DesiredService, pin: ImagePin): string {
 }
 
 /** Lists the images of `pre_start` hooks and `type: image` mounts, which Compose needs only after it stops a container. */
-const listAuxiliaryImages = (service: DesiredService): readonly string[] => [
+export const listAuxiliaryImages = (service: DesiredService): readonly string[] => [
   ...listSettings(service, /^pre_start\./),
   ...listServiceMounts(service).flatMap((mount) => (mount.kind === 'image' ? mount.name : [])),
 ];

@@ -1,10 +1,12 @@
 // Selects the hook ports of a stack's runtime, and connects them to the stack's node.
+
 import { ignoreCodes } from '../../core/fault.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
 import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import type { OperationContext } from '../context.ts';
+import { pullImage } from '../images/fetched-images.ts';
 import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
 import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
@@ -16,7 +18,8 @@ export function createRuntimePorts(
   stack: HookStack,
 ): HookPorts {
   const { engine, jobs, clock } = ctx.deps;
-  if (runtime !== 'swarm') return createHookPorts({ engine, jobs, http }, stack);
+  if (runtime !== 'swarm')
+    return createHookPorts({ engine, jobs, http, pull: (image, signal) => pullImage(ctx.deps, image, signal) }, stack);
   return createSwarmHookPorts(
     {
       swarm: returnServicesToNode(ctx.deps),

@@ -11,6 +11,7 @@ import { readPlatform } from '../../core/state/service-fields.ts';
 import { isDue } from '../../core/status/schedule.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
+import { pullImage } from './fetched-images.ts';
 import { isFromRegistry } from './pulled-images.ts';
 
 /** A failed check does not wait for the next scheduled time, which may be a week away. */
@@ -149,7 +150,7 @@ async function pullByDigest(
   let index = await observer.observe('known');
   if (!findObservedImage(index, digest)) {
     const deadline = AbortSignal.any([signal, AbortSignal.timeout(PULL_DEADLINE_MS)]);
-    await deps.engine.pull(digest, deadline, readPlatform(service));
+    await pullImage(deps, digest, deadline, { platform: readPlatform(service), tag: service.image });
     index = await observer.observe('known');
   }
   const image = findObservedImage(index, digest);

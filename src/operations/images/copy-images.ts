@@ -6,6 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { OperationContext } from '../context.ts';
+import { fetchImage, pullImage } from './fetched-images.ts';
 
 const TRANSFER_TIMEOUT_MS = 60 * 60_000;
 
@@ -23,7 +24,9 @@ export async function copyImages(
     if (!findPinnedImage(index, pin) && !(await tryPull(target, pin, signal))) {
       // The restore's planner reports an image that neither node has.
       if (!findObservedImage(await source.observer.observe('known'), pin.id)) continue;
-      await engine.loadImage(source.deps.engine.saveImage(pin.id, signal), signal);
+      await fetchImage(target.deps, { name: pin.id, tag: pin.reference }, signal, () =>
+        engine.loadImage(source.deps.engine.saveImage(pin.id, signal), signal),
+      );
     }
     const current = await target.observer.observe('known');
     const image = findPinnedImage(current, pin);
@@ -33,10 +36,14 @@ export async function copyImages(
   }
 }
 
-async function tryPull({ deps }: OperationContext, { digest }: ImagePin, signal: AbortSignal): Promise<boolean> {
+async function tryPull(
+  { deps }: OperationContext,
+  { digest, reference }: ImagePin,
+  signal: AbortSignal,
+): Promise<boolean> {
   if (digest === null) return false;
   try {
-    await deps.engine.pull(digest, signal);
+    await pullImage(deps, digest, signal, { tag: reference });
     return true;
   } catch (error) {
     if (signal.aborted || !(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;

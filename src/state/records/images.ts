@@ -19,3 +19,16 @@ export interface BuiltImage {
   /** The tag that the build gave it. */
   readonly reference: string;
 }
+
+/** An image that was not on its node until Windlass pulled or copied it. */
+export interface FetchedImage {
+  /** The names that Windlass may have given it. */
+  readonly references: readonly string[];
+  readonly atMs: number;
+}
+
+/** The images of a stack's jobs, `pre_start` hooks and image mounts, which have no pin. */
+export interface UnpinnedImages {
+  readonly deployed: readonly string[];
+  readonly previous: readonly string[];
+}

@@ -5,6 +5,7 @@ import type { StateStore } from '../../ports/store.ts';
 import type { DeployStep } from '../records/deploy-steps.ts';
 import type { EngineRecord } from '../records/engine.ts';
 import type { Pin } from '../records/files.ts';
+import type { FetchedImage } from '../records/images.ts';
 import type { ReconcileTrigger } from '../records/reconcile-trigger.ts';
 import type { BackupCopy, BootstrapRecord, KitRecord, SelfBackupRecord } from '../records/self-backup.ts';
 import { Repository, SingleValue } from '../repository.ts';
@@ -27,6 +28,8 @@ export function defineControllerScope(store: StateStore) {
     engines: new Repository<EngineRecord>(store, 'engine/'),
     /** The Swarm on which a node's Swarm stacks were deployed, by node. */
     clusters: new Repository<{ readonly id: string }>(store, 'cluster/'),
+    /** The ID is `NODE/IMAGE-ID`. */
+    fetchedImages: new Repository<FetchedImage>(store, 'fetched-image/'),
     /** By trigger ID. */
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */

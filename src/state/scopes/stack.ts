@@ -19,7 +19,7 @@ import type { StateStore } from '../../ports/store.ts';
 import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule } from '../records/backup.ts';
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
-import type { BuiltImage, ImageCheck } from '../records/images.ts';
+import type { BuiltImage, ImageCheck, UnpinnedImages } from '../records/images.ts';
 import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
@@ -67,6 +67,7 @@ export function defineStackScope(store: StateStore) {
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** It survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
+    unpinnedImages: define<UnpinnedImages>('unpinned-images/', { clearOn: ['purge', 'drill-end'] }),
     /** The references to external stores that were asked for one version of the stack, and whether each was answered. */
     storeReads: define<{ readonly inputDigest: string; readonly answered: Readonly<Record<string, boolean>> }>(
       'store-reads/',

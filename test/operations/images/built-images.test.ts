@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
-import { removeUnusedBuiltImages } from '../../../src/operations/images/built-images.ts';
+import { removeUnusedImages } from '../../../src/operations/images/collect-images.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -55,7 +55,7 @@ it('keeps a build until the archive that needs it is removed', async () => {
   for (const version of [2, 3]) await build(version);
   expect(isPresent(first)).toBe(true);
   await world.archives.remove(archive);
-  await removeUnusedBuiltImages(world.ctx, never, () => {});
+  await removeUnusedImages(world.ctx, never, () => {});
   expect(isPresent(first)).toBe(false);
 });
 

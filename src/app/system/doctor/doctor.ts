@@ -61,6 +61,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
+  results.push(...(await (await import('./space-checks.ts')).checkSpace(ctx, results, signal)));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
   results.push(...(await checkRecovery(ctx.deps)));
   if (tip !== '') results.push(...(await checkApps(ctx, tip, signal)));

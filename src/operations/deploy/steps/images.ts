@@ -5,6 +5,7 @@ import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { determineDeployOperation } from '../../hooks/due-phases.ts';
 import { buildServices } from '../../images/build-services.ts';
+import { pullImage } from '../../images/fetched-images.ts';
 import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { buildAndCompare, listForeignBuilds } from '../../takeover/compare-images.ts';
@@ -56,7 +57,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
       try {
         for (const [image, platform] of needs.pull) {
           ctx.note(`pulling ${image}`);
-          await deps.engine.pull(image, ctx.signal, platform, (line) => ctx.note(line));
+          await pullImage(deps, image, ctx.signal, { platform, note: (line) => ctx.note(line) });
         }
         if (evaluated.stack.imageSchedule)
           await recordPulledImages(deps, payload.stack, [...needs.pull.keys()], ctx.signal);

@@ -8,6 +8,7 @@ import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
+import { recordUnpinnedImages } from '../../images/needed-images.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import { describeDeployedJobs } from '../../jobs/deployed-jobs.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
@@ -71,10 +72,11 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const before = store.applied(payload.stack);
       await source.pin(`stack-${payload.stack}`, evaluated.snapshot.revision.commit);
-      if (
-        before &&
-        (before.desired.digest !== evaluated.resolved.desired.digest || hasImageUpdates(evaluated.images))
-      ) {
+      const isNewVersion =
+        before !== null &&
+        (before.desired.digest !== evaluated.resolved.desired.digest || hasImageUpdates(evaluated.images));
+      recordUnpinnedImages(run.deps, evaluated, isNewVersion);
+      if (isNewVersion) {
         await source.pin(`stack-${payload.stack}-previous`, before.revision);
         state.stack.previous.put(payload.stack, {
           revision: before.revision,

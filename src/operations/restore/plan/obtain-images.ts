@@ -11,6 +11,7 @@ import type { DesiredService } from '../../../core/state/desired.ts';
 import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
 import { readPlatform } from '../../../core/state/service-fields.ts';
 import type { OperationContext } from '../../context.ts';
+import { pullImage } from '../../images/fetched-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
 const PULL_TIMEOUT_MS = 30 * 60_000;
@@ -24,7 +25,7 @@ export async function obtainArchivedImages(
 ): Promise<void> {
   // Each node of a Swarm pulls for its own tasks.
   if (desired.swarm) return;
-  const { engine } = ctx.forStack(stack).node;
+  const { deps } = ctx.forStack(stack);
   const pulled = new Set<string>();
   for (const service of desired.services) {
     const pin = archived && pinArchivedImage(archived, desired, service, index);
@@ -35,7 +36,7 @@ export async function obtainArchivedImages(
     if (pulled.has(pin.digest)) continue;
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]);
-      await engine.pull(pin.digest, limited, readPlatform(service));
+      await pullImage(deps, pin.digest, limited, { platform: readPlatform(service), tag: pin.reference });
       pulled.add(pin.digest);
     } catch (error) {
       const isOutage = error instanceof Fault && isEngineUnavailable(error.code);
@@ -46,7 +47,7 @@ export async function obtainArchivedImages(
   if (archived) return;
   for (const [image, platform] of listRequiredImages({ desired, diff, pins: images.pins }, index, pulled).pull)
     if (!findObservedImage(index, image))
-      await engine.pull(image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), platform);
+      await pullImage(deps, image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), { platform });
 }
 
 const createMissingFault = (service: DesiredService, pin: ImagePin, why: string): Fault =>

@@ -1,4 +1,5 @@
 // Checks that an upgrade request names what git declares, and that the commit may be deployed.
+
 import { listDatabases } from '../../../core/databases/declared.ts';
 import { dropDigest, formatMount } from '../../../core/databases/upgrade.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
@@ -18,6 +19,7 @@ import {
   type VersionChange,
 } from '../../databases/version-change.ts';
 import { assertUnblocked } from '../../guards/find-blocker.ts';
+import { pullImage } from '../../images/fetched-images.ts';
 import { findCurrentHold } from '../../reconcile/current-hold.ts';
 import { NO_OUTGOING_STACKS } from '../../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -135,11 +137,10 @@ async function obtainImage(
   const isFromRegistry =
     findBuildDigest(desired, service) === undefined && service.pullPolicy !== 'never' && tagged?.digest !== null;
   if (isFromRegistry && !findObservedImage(evaluated.index, name))
-    await ctx.deps.engine.pull(
-      name,
-      signal,
-      (await evaluated.resolved.project(signal)).services[service.name]?.platform,
-    );
+    await pullImage(ctx.deps, name, signal, {
+      platform: (await evaluated.resolved.project(signal)).services[service.name]?.platform,
+      tag: service.image,
+    });
   const index = await ctx.observer.observe('known');
   const image = findObservedImage(index, name);
   if (!image)
