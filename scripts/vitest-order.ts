@@ -18,6 +18,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/runtime-contract': 150,
   'integration/nodes': 158,
   'integration/rehearse-postgres': 150,
+  'integration/docker-group': 150,
   'integration/failures': 135,
   'integration/swarm': 131,
   'integration/archive-store': 70,
