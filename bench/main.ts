@@ -1,5 +1,5 @@
 // `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
-//   npm run bench -- [--only NAME] [--stacks N] [--json]
+//   npm run bench -- [--only NAME] [--stacks N] [--commits N] [--json]
 // Each row states its kind (see rig.ts). Only `command` rows include the start of the program.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
@@ -21,16 +21,27 @@ import { benchResticReplica } from './restic-replica.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
 import { benchScale } from './scale.ts';
+import { benchSoak } from './soak.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchTrackedFiles } from './tracked-files.ts';
 import { benchVersion } from './version.ts';
 
 const { values } = parseArgs({
-  options: { only: { type: 'string' }, stacks: { type: 'string' }, json: { type: 'boolean', default: false } },
+  options: {
+    only: { type: 'string' },
+    stacks: { type: 'string' },
+    commits: { type: 'string', default: '500' },
+    json: { type: 'boolean', default: false },
+  },
 });
 const stacks = values.stacks === undefined ? undefined : Number(values.stacks);
 if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks <= 10_000)) {
   process.stderr.write('bench: --stacks must be an integer from 1 to 10000\n');
+  process.exit(3);
+}
+const commits = Number(values.commits);
+if (!Number.isInteger(commits) || commits < 2) {
+  process.stderr.write('bench: --commits must be an integer of at least 2\n');
   process.exit(3);
 }
 
@@ -47,6 +58,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   memory: () => benchMemory(stacks ?? 1_000),
   scale: () => benchScale(stacks ?? 10_000),
   dashboard: () => benchDashboard(stacks ?? 1_000),
+  soak: () => benchSoak(commits),
   flood: () => benchFlood(),
   backup: () => benchBackup(),
   'restic-replica': () => benchResticReplica(),

@@ -146,13 +146,13 @@ export function writeRegistryConfig(folder: string, port: number, users: readonl
     version: 0.1,
     http: { addr: `127.0.0.1:${port}` },
     storage: { inmemory: {} },
-    auth: { htpasswd: { realm: 'tests', path: join(folder, 'users') } },
+    ...(users.length > 0 && { auth: { htpasswd: { realm: 'tests', path: join(folder, 'users') } } }),
   };
   writeFileSync(join(folder, 'config'), JSON.stringify(config));
   writeFileSync(join(folder, 'users'), users.map((user) => `${user}:${REGISTRY_BCRYPT}\n`).join(''));
 }
 
-/** Starts an empty registry that only `users` can access. */
+/** Starts an empty registry that only `users` can access, or everyone if there are none. */
 export const startRegistry = (path: string, users: readonly string[]): Promise<RunningServer> =>
   start({
     path,
