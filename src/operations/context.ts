@@ -61,14 +61,14 @@ export class OperationContext {
     const deps = shared ? fenced : withRestoredStacks(fenced);
     this.deps = deps;
     this.node = createNode(deps.node ?? LOCAL_NODE, deps, () => this.reader.declaresSwarm(this.node.name));
+    this.reader = shared?.reader ?? new FleetReader(deps);
     this.#shared = shared ?? {
-      reader: new FleetReader(deps),
-      versions: new StackVersions(deps, (node) => this.forNode(node).deps),
+      reader: this.reader,
+      versions: new StackVersions(deps, this.reader, (node) => this.forNode(node).deps),
       contexts: new Map(),
       createArchive: null,
     };
     this.#shared.contexts.set(this.node.name, this);
-    this.reader = this.#shared.reader;
     this.versions = this.#shared.versions;
     this.resolver = new Resolver(deps);
     this.evaluator = new StackEvaluator(deps, this.resolver, this.node, this);

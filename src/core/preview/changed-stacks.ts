@@ -12,7 +12,7 @@ export const isDeclared = ({ stacks, broken }: LoadedFleet, name: string): boole
   stacks.has(name) || broken.has(name);
 
 /** Lists the stack and its direct and indirect providers, whose declarations are part of what it renders to. */
-function listWithProviders(fleet: LoadedFleet, name: string): readonly string[] {
+export function listWithProviders(fleet: LoadedFleet, name: string): readonly string[] {
   const names = new Set([name]);
   for (const next of names)
     for (const provider of Object.values(fleet.stacks.get(next)?.integrate ?? {})) names.add(provider);

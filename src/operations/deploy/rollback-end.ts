@@ -65,7 +65,9 @@ export async function endRollback(ctx: OperationContext, evaluated: EvaluatedSta
   if (!rollback) return;
   const revision = snapshot.revision.commit;
   const effect = await findRollbackEnd(ctx, evaluated);
-  const isByCommit = effect !== null && (await ctx.versions.compare(stack, rollback.revision, revision)) !== 'same';
+  const isByCommit =
+    effect !== null &&
+    (await ctx.versions.compare(stack, rollback.revision, revision, { areTrusted: true })) !== 'same';
   const change = isByCommit ? await findLastChange(ctx, snapshot.fleet, stack, revision) : null;
   // The operator may have asked for another rollback in the meantime.
   if (rollbacks.get(stack)?.request?.atMs !== rollback.request?.atMs) return;

@@ -49,7 +49,9 @@ export async function findEndedHold(
   if (!hold || !snapshot.fleet.stacks.has(stack)) return null;
   const { commit } = snapshot.revision;
   const held = await findHeldCommit(ctx, stack, hold, readAcceptedCommit(ctx.deps) ?? commit).catch(ignoreFault);
-  return held !== null && (await ctx.versions.compare(stack, held, commit)) === 'changed' ? hold : null;
+  return held !== null && (await ctx.versions.compare(stack, held, commit, { areTrusted: true })) === 'changed'
+    ? hold
+    : null;
 }
 
 /** Deletes the hold if the accepted commit ends it, so that reverting the commit does not bring it back. */

@@ -125,7 +125,10 @@ export class EffectiveRevisions {
     if (rollback.digest !== evaluated.resolved.desired.digest) return false;
     // The stored digest of the hooks may cover files that they do not read.
     const { name, snapshot } = evaluated;
-    return (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit)) !== 'changed';
+    return (
+      (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit, { areTrusted: true })) !==
+      'changed'
+    );
   }
 
   async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<StackEvaluation> {
@@ -145,7 +148,9 @@ export class EffectiveRevisions {
     const wanted = snapshot.fleet.stacks.get(name);
     if (!rollback || !wanted) return snapshot;
     const isUnchanged =
-      rollback.isHeld || (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit)) === 'same';
+      rollback.isHeld ||
+      (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit, { areTrusted: true })) ===
+        'same';
     return isUnchanged ? this.#reader.read(rollback.instead) : snapshot;
   }
 

@@ -1,14 +1,18 @@
 // Decides whether a commit changes a stack. Both commits are resolved now, so that an edited host file or a rotated
 // secret is not taken for the work of a commit. Nothing is stored.
-import { Fault, ignoreFault } from '../../core/fault.ts';
-import { identifyDeclaration } from '../../core/preview/changed-stacks.ts';
+import { FAULTS, Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
+import { identifyDeclaration, isDeclared, listWithProviders } from '../../core/preview/changed-stacks.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { StackVersion } from '../../core/state/stack-version.ts';
 import { FAULT_REASONS, isOutageCode } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { computeHooksDigest, computeStackVersion } from '../hooks/hooks-digest.ts';
+import { renderDeclaration } from '../resolve/declaration.ts';
+import { stageInputs } from '../resolve/inputs/stage-inputs.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { Resolution } from '../resolve/resolution.ts';
 import { Resolver } from '../resolve/resolver.ts';
 import { FleetReader, type FleetSnapshot } from '../source/fleet-reader.ts';
 
@@ -37,76 +41,107 @@ export class StackVersions {
   readonly #deps: Dependencies;
   readonly #getNodeDependencies: (node: string) => Dependencies;
   readonly #comparisons = new Map<string, Comparison>();
+  readonly #mainReader: FleetReader;
   #reader: FleetReader | undefined;
 
-  constructor(deps: Dependencies, getNodeDependencies: (node: string) => Dependencies) {
+  constructor(deps: Dependencies, mainReader: FleetReader, getNodeDependencies: (node: string) => Dependencies) {
     this.#deps = deps;
+    this.#mainReader = mainReader;
     this.#getNodeDependencies = getNodeDependencies;
   }
 
   /** Reads an earlier commit, for which the context's own reader would drop the snapshot that it is working with. */
   readFleet(commit: string): Promise<FleetSnapshot> {
     this.#reader ??= new FleetReader(isolate(this.#deps));
+    this.#reader.submoduleWaitMs = this.#mainReader.submoduleWaitMs;
     return this.#reader.read(commit);
   }
 
-  /** Returns null if the stack cannot be resolved at that commit. */
+  /** Returns null if the stack cannot be resolved at that commit, which must be fit to deploy. */
   async read(stack: string, commit: string): Promise<StackVersion | null> {
     const snapshot = await this.readFleet(commit).catch(ignoreFault);
-    const version = snapshot && (await this.#resolve(stack, snapshot).catch(ignoreFault));
+    const version = snapshot && (await this.#resolve(stack, snapshot, true).catch(ignoreFault));
     return typeof version === 'string' ? null : version;
   }
 
-  /** The commits get the stack's secrets and host files, so neither may come from an unreviewed branch. */
-  async compare(stack: string, before: string, after: string): Promise<Comparison> {
+  /**
+   * The history also has commits that nobody signed or meant to run, and the address of a remote file could send a secret
+   * away. Unless both commits are trusted, a stack with such a file therefore changes whenever its inputs do.
+   */
+  async compare(stack: string, before: string, after: string, { areTrusted = false } = {}): Promise<Comparison> {
     if (before === after) return 'same';
-    return (await this.#compare(stack, before, after).catch(ignoreFault)) ?? 'unknown';
+    return (await this.#compare(stack, before, after, areTrusted).catch(ignoreFault)) ?? 'unknown';
   }
 
-  async #compare(stack: string, before: string, after: string): Promise<Comparison> {
+  async #compare(stack: string, before: string, after: string, areTrusted: boolean): Promise<Comparison> {
     const byCommits = `${stack} ${before} ${after}`;
     const known = this.#comparisons.get(byCommits);
     if (known) return known;
     const [older, newer] = [await this.readFleet(before), await this.readFleet(after)];
+    if (isUnread(older, stack) || isUnread(newer, stack)) return 'unknown';
     const inputs = [digestInputs(older, stack), digestInputs(newer, stack)];
     const byInputs = [stack, ...inputs].join(' ');
     let result = inputs[0] === inputs[1] ? 'same' : this.#comparisons.get(byInputs);
     if (!result) {
       if (!newer.fleet.stacks.has(stack)) return 'broken';
       if (!older.fleet.stacks.has(stack)) return 'changed';
-      const current = await this.#resolve(stack, newer);
-      const old = await this.#resolve(stack, older);
+      const current = await this.#resolve(stack, newer, areTrusted);
+      const old = await this.#resolve(stack, older, areTrusted);
+      if (current === null || old === null) return 'changed';
       // An error may end without a commit, as that of a missing secret does, so it is not remembered.
       if (typeof current === 'string') return current === old ? 'same' : 'broken';
       if (typeof old === 'string') return 'changed';
       result = old.digest === current.digest ? 'same' : 'changed';
     }
+    if (newer.fleet.broken.has(stack)) return result;
     if (this.#comparisons.size > MAX_REMEMBERED) this.#comparisons.clear();
     this.#comparisons.set(byCommits, result).set(byInputs, result);
     return result;
   }
 
-  /** Returns the version, or why the commit has none. Throws the faults that say nothing about the commit. */
-  async #resolve(name: string, snapshot: FleetSnapshot): Promise<StackVersion | string> {
+  /** Returns the version, why there is none, or null if it needs trust. Throws the faults that say nothing about the commit. */
+  async #resolve(name: string, snapshot: FleetSnapshot, isTrusted: boolean): Promise<StackVersion | string | null> {
     const stack = snapshot.fleet.stacks.get(name);
     if (!stack) return 'not declared';
-    const resolver = new Resolver(isolate(this.#getNodeDependencies(getNodeName(name))));
+    const deps = isolate(this.#getNodeDependencies(getNodeName(name)));
+    const resolver = new Resolver(deps);
     try {
+      if (!isTrusted) {
+        const resolution = new Resolution(deps, {
+          stack,
+          snapshot,
+          variant: {},
+          secretUse: 'closed',
+          signal: undefined,
+        });
+        if ((await stageInputs(resolution, renderDeclaration(stack, snapshot))).mayFetch) return null;
+      }
       const resolved = await resolver.resolve(stack, snapshot);
       return await computeStackVersion({ stack, snapshot, resolved }, (service) =>
         resolver.resolveForJob(stack, snapshot, service, undefined, 'open'),
       );
     } catch (error) {
-      if (error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error))) return error.message;
+      const unread = error instanceof InvalidStack && error.diagnostics.find(isReadFailure);
+      if (unread) throw new Fault(unread.code as FaultCode, unread.summary);
+      if (error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error.code))) return error.message;
       throw error;
     }
   }
 }
 
-const concernsCommit = ({ code, retry }: Fault): boolean =>
+const concernsCommit = (code: FaultCode): boolean =>
   !isOutageCode(code) &&
-  !['COMPOSE_MISSING', 'SECRET_STORE_FAILED', 'OVERLAY_UNAVAILABLE'].includes(code) &&
-  (retry === 'manual' || FAULT_REASONS[code] === 'RenderFailed');
+  FAULT_REASONS[code] !== 'SourceUnreachable' &&
+  !['COMPOSE_MISSING', 'SECRET_STORE_FAILED', 'OVERLAY_UNAVAILABLE', 'HOST_FILE_UNREADABLE'].includes(code) &&
+  (FAULTS[code].retry === 'manual' || FAULT_REASONS[code] === 'RenderFailed');
+
+const isReadFailure = ({ code }: Diagnostic): boolean => code in FAULTS && !concernsCommit(code as FaultCode);
+
+/** Whether the loader could not read something that the stack or one of its providers needs. */
+function isUnread({ fleet }: FleetSnapshot, name: string): boolean {
+  if (!isDeclared(fleet, name)) return fleet.diagnostics.some(isReadFailure);
+  return listWithProviders(fleet, name).some((stack) => fleet.broken.get(stack)?.some(isReadFailure));
+}
 
 /** Asking a secret store again could change a cached value, and so cause a deploy. */
 function isolate(deps: Dependencies): Dependencies {

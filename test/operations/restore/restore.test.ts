@@ -10,8 +10,8 @@ import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { getBackupStatus, isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
-import { selectActiveHold } from '../../../src/operations/guards/active-holds.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
+import { findEndedHold } from '../../../src/operations/reconcile/bound-holds.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
 import { checkBackup } from '../../../src/operations/restore/plan/backup-needs.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
@@ -316,13 +316,12 @@ describe('a restore in place', () => {
       ['shop_data_before_g1', join(world.sim.dir, 'stacks/shop/retained/generation-1/stacks/shop/conf')].sort(),
     );
     expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({ phase: 'done', vaultBefore: null });
-    // The hold lasts until the stack's declaration changes.
-    const holds = world.sim.deps.store.holds('shop');
-    const declared = async () =>
-      (await world.ctx.reader.read(await world.sim.source.fetch())).fleet.stacks.get('shop')!;
-    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())?.kind).toBe('held');
+    // The hold lasts until a commit changes the stack.
+    const findEnded = async () =>
+      findEndedHold(world.ctx, 'shop', await world.ctx.reader.read(await world.sim.source.fetch()));
+    expect(await findEnded()).toBeNull();
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
-    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())).toBeNull();
+    expect(await findEnded()).toMatchObject({ kind: 'held', because: 'restored' });
     // The new declaration is then deployed on the restored data.
     const after = await world.sim.apply();
     expect([...after!.failures.values()].map(String)).toEqual([]);

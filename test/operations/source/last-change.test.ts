@@ -1,7 +1,9 @@
 // Which commit is named as the last change of a stack.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { App } from '../../../src/app/app.ts';
+import { Fault } from '../../../src/core/fault.ts';
 import { findCommitUrlPrefix } from '../../../src/core/forge/address.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
 import { findLastChange } from '../../../src/operations/source/last-change.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -33,6 +35,33 @@ it.each([
   sim.source.push({ 'stacks/blog/compose.yaml': 'services: { web: { image: "windlass-test/web:1" } }' });
   sim.source.push({ 'stacks/shop/note': 'unused' });
   expect(await find(sim.source.push({ 'README.md': 'text' }))).toBe(change);
+});
+
+it.each([`"https://127.0.0.1:9/\${TOKEN}.git"`, `"\${FILE:-other.yaml}"`])(
+  'does not let Compose follow the include %s of a reverted commit',
+  async (include) => {
+    install();
+    sim.source.push({
+      'stacks/shop/compose.yaml': `${shop('1')['stacks/shop/compose.yaml']}\ninclude: [${include}]\nx-mark: unreviewed`,
+      'stacks/shop/other.yaml': 'services: {}',
+    });
+    const revert = sim.source.push(shop('1'));
+    const resolve = vi.spyOn(sim.deps.engine, 'resolve');
+    sim.ctx = new OperationContext(sim.deps);
+    expect(await find(revert)).toBe(revert);
+    const inputs = resolve.mock.calls.map(([input]) => input).filter(({ files }) => files.length > 0);
+    expect(inputs).not.toEqual([]);
+    expect(inputs.filter(({ sourceTexts }) => sourceTexts?.join().includes('unreviewed') ?? true)).toEqual([]);
+  },
+);
+
+it('does not take a host file that cannot be read for a change', async () => {
+  sim.useOverlay(sim.dir);
+  const [before, after] = [install(), sim.source.push(shop('2'))];
+  const stat = vi.spyOn(sim.hostFiles, 'stat').mockRejectedValue(new Fault('DISK_TIMEOUT', 'the disk hangs'));
+  expect(await sim.ctx.versions.compare('shop', before, after)).toBe('unknown');
+  stat.mockRestore();
+  expect(await sim.ctx.versions.compare('shop', before, after)).toBe('changed');
 });
 
 it('follows a merge to the commit that brought the change', async () => {

@@ -43,6 +43,8 @@ export interface StagedInputs {
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
   readonly sourceTexts: readonly string[] | undefined;
+  /** Whether an `include` or `extends` is remote, or might be for Compose, because of a variable or an odd key. */
+  readonly mayFetch: boolean;
   /** The definitions of each service as they are written, in the order in which Compose merges them. */
   readonly services: ReadonlyMap<string, readonly Pick<ServicePart, 'fields' | 'lookup' | 'hasParent'>[]>;
   /** The top-level configs, secrets, volumes and networks as they are written, by keys such as `configs.NAME`. */
@@ -96,6 +98,7 @@ class InputWalker {
   readonly #definitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
   readonly #texts: string[] = [];
   #hasRemoteFiles = false;
+  #mayFetch = false;
   #visits = 0;
 
   constructor(resolution: Resolution) {
@@ -167,6 +170,7 @@ class InputWalker {
       lookup,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
+      mayFetch: this.#mayFetch,
       services: this.#services,
       definitions: this.#definitions,
       serviceEnvFiles: this.#serviceEnvFiles,
@@ -182,6 +186,7 @@ class InputWalker {
   #isRemote(path: unknown, scope: Scope): boolean {
     const isRemoteFile = isRemote(expand(path, scope));
     this.#hasRemoteFiles ||= isRemoteFile;
+    this.#mayFetch ||= isRemoteFile || String(path).includes('$');
     return isRemoteFile;
   }
 
@@ -248,6 +253,8 @@ class InputWalker {
   }
 
   async #visitInclude(include: Fields, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
+    // Compose ignores the case of these keys.
+    this.#mayFetch ||= Object.keys(include).some((key) => key !== key.toLowerCase());
     const paths = asList(include.path)
       .filter((path) => !this.#isRemote(path, scope))
       .map((path) => this.#locate(path, scope, place));
