@@ -1,11 +1,13 @@
 // Tests the permission checks that come before a backup or restore.
+
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { findUnwritablePath } from '../../../src/adapters/payload/access-checks.ts';
+import { findUnreadableInHelper, findUnwritablePath } from '../../../src/adapters/payload/access-checks.ts';
 import type { DataHost } from '../../../src/adapters/payload/data-host.ts';
+import type { FolderPair } from '../../../src/adapters/payload/matching-paths.ts';
 
 let root: string;
 beforeEach(() => {
@@ -28,6 +30,16 @@ it('names a file that this user may not read, unless it is excluded', () => {
   });
   expect(JSON.parse(output)).toEqual([expect.stringContaining('db/table'), null]);
 }, 120_000);
+
+it("does the same with a helper's programs", async () => {
+  const options = { cwd: root, encoding: 'utf8', ...(process.getuid?.() === 0 && { uid: 65534 }) } as const;
+  const pair: FolderPair = { target: '', run: async ([program, ...args]) => execFileSync(program, args, options) };
+  expect(await findUnreadableInHelper(pair, '.', [])).toContain('./db/table');
+  expect(await findUnreadableInHelper(pair, '.', ['db/t*'])).toBeNull();
+  chmodSync(join(root, 'db'), 0);
+  const closed = await findUnreadableInHelper(pair, '.', []).finally(() => chmodSync(join(root, 'db'), 0o755));
+  expect(closed).toContain('./db');
+});
 
 it.each([
   ['folder', '/srv/data', 'read-only', true, false],

@@ -1,6 +1,8 @@
 // Tests that each kind of request finds a full disk or a lack of permission while it is planned.
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
 import { listMountCoverage } from '../../../src/operations/backup/capture/plan-capture.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
@@ -79,4 +81,12 @@ it('shows an unreadable folder as uncovered, with the mounts inside it', async (
     '/conf': 'uncovered unreadable',
     '/media': 'uncovered unreadable',
   });
+});
+
+it('stops no service for a backup that cannot read', async () => {
+  const { world } = await deployShop();
+  const stop = vi.spyOn(world.sim.deps.engine, 'stop');
+  const ctx = withPayloads(world, { assertReadable: () => Promise.reject(new Fault('PAYLOAD_NO_WAY', 'closed')) });
+  expect((await faultOf(world.sim.run(backup(ctx, 'shop', { signal: never })))).code).toBe('PAYLOAD_NO_WAY');
+  expect(stop).not.toHaveBeenCalled();
 });
