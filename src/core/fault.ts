@@ -165,6 +165,7 @@ export const FAULTS = {
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
   GIT_AUTH: { retry: 'manual', help: 'correct the credentials of the source' },
+  SUBMODULE_PENDING: { retry: 'retry', help: 'wait: the stack is deployed on the poll after the fetch' },
   SUBMODULE_UNAVAILABLE: {
     retry: 'retry',
     help: 'check that the pinned commit is pushed, and the credential in `sources[].submodules`',

@@ -47,7 +47,7 @@ it('previews, builds, heals, rolls back and restores a pinned app', async () => 
     writeFileSync(join(fleet.dir, name), text, { mode: 0o600 });
     return join(fleet.dir, name);
   };
-  const push = (branch = 'main') => git('push', '-q', 'origin', `HEAD:refs/heads/${branch}`);
+  const push = (branch = 'main') => git('push', '-q', '--tags', 'origin', `HEAD:refs/heads/${branch}`);
   const pin = (commit, branch) => {
     git('update-index', '--add', '--cacheinfo', `160000,${commit},${PATH}`);
     git('commit', '-qm', 'Release');
@@ -116,7 +116,8 @@ it('previews, builds, heals, rolls back and restores a pinned app', async () => 
     ({ length }) => length > 0,
     WAIT_MS,
   );
-  for (const change of ['environment.THEME: changed', 'an input of its build changed', second.slice(0, 12)]) expect(body).toContain(change);
+  for (const change of ['environment.THEME: changed', 'an input of its build changed', second.slice(0, 12)])
+    expect(body).toContain(change);
   await repository.merge(number, 'fast-forward-only');
   const isDeployed = ([status]) => /^success: Deploy/.test(`${status?.state}: ${status?.description}`);
   await until(() => repository.listStatuses(head), isDeployed, WAIT_MS);

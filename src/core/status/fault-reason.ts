@@ -56,6 +56,7 @@ export const FAULT_REASONS = {
   DEPENDENCY_NOT_READY: 'DependencyNotReady',
   GIT_UNREACHABLE: 'SourceUnreachable',
   GIT_AUTH: 'SourceUnreachable',
+  SUBMODULE_PENDING: 'SourceUnreachable',
   SUBMODULE_UNAVAILABLE: 'SourceUnreachable',
   GIT_REF_MISSING: 'SourceUnreachable',
   GIT_OBJECT_MISSING: 'SourceUnreachable',

@@ -90,6 +90,11 @@ export const STATUS_RULES: readonly StatusRule[] = [
       }),
   }),
   ruleFor(['invalid'], {
+    description: 'a stack waits for the first fetch of a submodule',
+    when: ({ diagnostics }) => diagnostics.some(({ code }) => code === 'SUBMODULE_PENDING'),
+    result: () => wait('DependencyNotReady', 'waiting for the fetch of a submodule', 'interval'),
+  }),
+  ruleFor(['invalid'], {
     description: 'an invalid declaration stalls the stack until a new revision arrives',
     result: ({ diagnostics }) => stall(classifyDiagnostics(diagnostics), summarizeDiagnostics(diagnostics), 'never'),
   }),

@@ -70,8 +70,8 @@ export class SubmoduleReader {
     } catch (error) {
       if (!(error instanceof Fault)) throw error;
       const message = this.#deps.redact(`cannot use the submodule ${path}: ${error.message}`);
-      const isRefusal = error.code === 'TREE_REFUSED' || error.code === 'NOT_PREVIEWED';
-      const { code, help } = isRefusal ? error : new Fault('SUBMODULE_UNAVAILABLE', message);
+      const keepsCode = ['TREE_REFUSED', 'NOT_PREVIEWED', 'SUBMODULE_PENDING'].includes(error.code);
+      const { code, help } = keepsCode ? error : new Fault('SUBMODULE_UNAVAILABLE', message);
       return { refused: 'failed', code, message, help: String(error.data['cure'] ?? help) };
     }
   }

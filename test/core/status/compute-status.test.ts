@@ -290,6 +290,15 @@ describe('one outcome', () => {
     expect(findCondition(result, 'Stalled').message).toBe('stacks/shop.yaml:4:7: unknown key (and 1 more)');
   });
 
+  it('takes the unfinished fetch of a submodule for no failure', () => {
+    const diagnostics = [{ severity: 'error', code: 'SUBMODULE_PENDING', summary: '' }] as const;
+    const result = computeStatus({ ...base, outcome: { kind: 'invalid', diagnostics } });
+    expect([findCondition(result, 'Ready').reason, findCondition(result, 'Stalled').status]).toEqual([
+      'DependencyNotReady',
+      'False',
+    ]);
+  });
+
   it.each([
     ['DEPENDENCY_CYCLE', 'DependencyCycle'],
     ['RENDER_UNDEFINED', 'RenderFailed'],

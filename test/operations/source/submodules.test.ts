@@ -103,7 +103,7 @@ it('loads the other stacks while a server hangs or refuses, and this one once it
   const { source, reader, read } = open(undefined, fleet.path);
   reader.submoduleWaitMs = 0;
   const hung = await read();
-  expect([[...hung.fleet.stacks.keys()], listErrors(hung)]).toEqual([['other'], ['SUBMODULE_UNAVAILABLE']]);
+  expect([[...hung.fleet.stacks.keys()], listErrors(hung)]).toEqual([['other'], ['SUBMODULE_PENDING']]);
   answer();
   await vi.waitUntil(() => reader.hasChanged(hung), { timeout: 50_000 });
   const refused = await reader.read(hung.revision.commit);

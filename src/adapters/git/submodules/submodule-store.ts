@@ -59,7 +59,7 @@ export class SubmoduleStore {
     else await this.#waitFor(attempt, attempt.failure ? RETRY_WAIT_MS : waitMs);
     const listing = await this.#find(pin);
     if (listing) return listing;
-    throw attempt.failure ?? new Fault('GIT_UNREACHABLE', 'its fetch has not finished yet');
+    throw attempt.failure ?? new Fault('SUBMODULE_PENDING', 'its fetch has not finished yet');
   }
 
   /** Reads a file of the repository or of any submodule. A miss is slow, so the search starts where the last one ended. */
