@@ -21,6 +21,7 @@ it.each([
 
 it('has plain words for every reason, and names the most telling trigger', () => {
   for (const reason of REASONS) expect(formatReason(reason)).not.toMatch(/[a-z][A-Z]/);
+  expect(formatTrigger('api:ci, engine, rollback')).toBe('after a failed deploy');
   expect(formatTrigger('nudge, api:anna@example.org')).toBe('requested by anna@example.org');
 });
 

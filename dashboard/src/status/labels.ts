@@ -28,11 +28,11 @@ export function formatReason(reason: string): string {
 }
 
 const TRIGGERS: readonly (readonly [RegExp, string])[] = [
+  [/^rollback$/, 'after a failed deploy'],
   [/^api:(.+)/, 'requested by $1'],
   [/^cli:(.+)/, 'run by $1'],
   [/^(?:cli|prune)$/, 'from the command line'],
   [/^nudge$/, 'requested by an operator'],
-  [/^rollback$/, 'after a failed deploy'],
   [/^new image$/, 'for a new image'],
   [/^webhook$/, 'after a push, by webhook'],
   [/^(?:push|poll|new revision)$/, 'after a push'],
