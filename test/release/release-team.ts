@@ -151,7 +151,7 @@ export WINDLASS_SERVER=http://127.0.0.1:8470 WINDLASS_API_TOKEN=$(cat ../ci.toke
     /** Opens a pull request that changes only the database's patch version, as Renovate does. */
     async proposeBump(branch: string) {
       const head = await run(`git checkout -qb ${branch}
-sed -i s/postgres:15.1/postgres:15.2/ shop/compose.yaml
+sed -i '/postgres/s/15[.]1$/15.2/' shop/compose.yaml
 git commit -qam "Update postgres to 15.2"
 git push -q origin ${branch} 2>/dev/null
 git rev-parse HEAD
