@@ -167,7 +167,9 @@ it('plans each of 15 image updates, and fails only the pull request with a missp
   }
   for (const bump of bumps) {
     const { status, body } = await readReport(bump);
-    expect(status, body).toBe('success: Plan: 1 stack to change');
+    const endsHold = bump.stack === 'restored';
+    expect(status, body).toBe(`success: Plan: 1 stack to change${endsHold ? ', 1 risk' : ''}`);
+    expect(body.includes('ends a hold'), body).toBe(endsHold);
     expect(/```diff\n(.*)\n```/s.exec(body)?.[1]?.split('\n'), body).toEqual([
       expect.stringMatching(`^~ recreate ${bump.service} `),
       '    image: windlass-test/busybox:1 → windlass-test/busybox:2',
