@@ -123,7 +123,7 @@ it('keeps only the newest of the updates that registry checks have found', async
   for (const build of ['second', 'third']) {
     world.sim.world.publish('far/web:1', build);
     found.push(findId('far/web:1'));
-    await world.sim.run(checkRegistry(world.ctx, 'shop', new Map(), never));
+    await world.sim.run(checkRegistry(world.ctx, { name: 'shop' }, new Map(), never));
   }
   await world.sim.clock.advance(TWO_DAYS_MS);
   await collect();

@@ -1,12 +1,18 @@
 // Tests what a bootstrap concludes about each stack from what its node still has.
 import { afterEach, expect, it } from 'vitest';
-import { buildRecoverRequest, reportStacks } from '../../../src/app/self-backup/report.ts';
+import { buildRecoverRequest } from '../../../src/app/self-backup/recover-request.ts';
+import { reportStacks } from '../../../src/app/self-backup/report.ts';
 import type { Manifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Hold } from '../../../src/core/state/applied.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { createMovedHold, createRestoredHold } from '../../../src/operations/reconcile/request-holds.ts';
-import { abandonRequests, checkNode, guardUncheckedNode } from '../../../src/operations/self-backup/check-nodes.ts';
+import {
+  abandonRequests,
+  checkNode,
+  guardUncheckedNode,
+  listHeldStacks,
+} from '../../../src/operations/self-backup/check-nodes.ts';
 import type { NodeConnection } from '../../../src/ports/node-connection.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import type { RestoreRecord } from '../../../src/state/records/restore.ts';
@@ -26,7 +32,14 @@ const FILES = {
 const STACKS = ['archived', 'held', 'moved', 'stateless', 'unarchived'];
 const ARCHIVES = new Map(
   ['archived', 'held', 'moved'].map((stack, index) => {
-    const manifest = { madeAtMs: 1, payloads: [{}], images: [{ digest: 'sha256:1' }] } as unknown as Manifest;
+    const manifest = {
+      stack,
+      madeAtMs: 1,
+      files: [],
+      vault: { keys: [], sealed: null },
+      payloads: [{}],
+      images: [{ digest: 'sha256:1' }],
+    } as unknown as Manifest;
     return [stack, { id: String(index).repeat(64), manifest, isPartial: false }];
   }),
 );
@@ -71,19 +84,29 @@ it('keeps every stack of the same engine as it is', async () => {
 
 it('holds the stacks with data on a new engine, and requests those with an archive', async () => {
   await deployFleet();
+  sim.deps.store.putHold('archived', { kind: 'held', reason: 'a restore failed', sinceMs: 1, untilMs: 0, service: '' });
+  const heldStacks = listHeldStacks(sim.deps, []);
+  sim.deps.state.controller.bootstrap.put({
+    backupAtMs: 2,
+    formerStateDir: sim.dir,
+    uncheckedNodes: [],
+    requestStacks: [],
+    heldStacks,
+  });
   await check('new');
   expect(await readStates()).toEqual(LOST);
-  expect(STACKS.map(listHolds)).toEqual([['held'], ['suspended', 'held'], ['held'], [], ['held']]);
+  expect(STACKS.map(listHolds)).toEqual([['suspended', 'held'], ['held'], ['held'], [], ['held']]);
   expect(sim.deps.state.controller.engines.get('local')?.id).toBe('new');
-  expect((await buildRecoverRequest(sim.deps, await report(), ARCHIVES, () => {}))?.slice(1, 9)).toEqual([
+  const request = await buildRecoverRequest(sim.ctx, await report(), ARCHIVES, () => {}, new AbortController().signal);
+  expect(request?.slice(1, 11)).toEqual([
     ...['request', 'recover', '--stacks', 'archived,held'],
-    ...['--archive', `${'0'.repeat(64)},${'1'.repeat(64)}`, '--then', 'follow-git'],
+    ...['--archive', `${'0'.repeat(64)},${'1'.repeat(64)}`, '--hold', 'held', '--then', 'follow-git'],
   ]);
 
-  await windlass(sim, ['resume', 'held']);
-  expect(sim.deps.store.holds('held')).toMatchObject([{ because: 'unrestored' }]);
-  await windlass(sim, ['resume', 'held']);
-  expect(listHolds('held')).toEqual([]);
+  await windlass(sim, ['resume', 'archived']);
+  expect(sim.deps.store.holds('archived')).toMatchObject([{ because: 'unrestored' }]);
+  await windlass(sim, ['resume', 'archived']);
+  expect(listHolds('archived')).toEqual([]);
 });
 
 it('names the folder of another stack that a stack without data waits for', async () => {
