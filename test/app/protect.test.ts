@@ -50,7 +50,7 @@ const readStack = (name = 'shop') => parse(files[`${name}/stack.yaml`] ?? '');
 function openApp(redact = world.sim.deps.redact): App {
   const { deps } = world.sim;
   const installation = {
-    layout: { settingsPath: settings && `${host}/settings/windlass.yaml` },
+    layout: { workDir: host, settingsPath: settings && `${host}/settings/windlass.yaml` },
     readSettings: async () => ({ text: settings, config: parse(settings ?? '') }),
   } as Installation;
   return new App({ ...deps, redact, installation, settings: { ...deps.settings, hostRoots: readRoots() } });
@@ -109,7 +109,8 @@ it('covers the data, leaves out the rest, and then changes nothing', async () =>
 
 it('allows no system folder and none of its own, even if git asks for them', async () => {
   symlinkSync('/etc', `${host}/link`);
-  const paths = ['/etc', `${host}/link`, `${host}/settings`, world.sim.deps.settings.stateDir];
+  settings += `archives: { replicas: [{ name: offsite, directory: ${host}/nas/windlass }] }\n`;
+  const paths = ['/etc', `${host}/nas`, `${host}/link`, `${host}/settings`, world.sim.deps.settings.stateDir];
   await deploy(
     paths.map((path, index) => `${path}:/${index}`),
     `backup: { hostPaths: ${JSON.stringify([...paths, `${host}/uploads`])} }`,

@@ -1,5 +1,5 @@
 // Looks at each volume and folder of a deployed stack: what it holds, how large it is, and whether a backup could read it.
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { Verdict } from '../../core/archive/coverage.ts';
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
@@ -7,7 +7,8 @@ import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { classifyPlace, isDispensable, type PlaceSigns } from '../../core/protect/classify.ts';
 import type { Place } from '../../core/protect/decide-place.ts';
-import { belongsToHost, isSystemFolder } from '../../core/protect/system-folders.ts';
+import { isSystemFolder } from '../../core/protect/system-folders.ts';
+import { listNamedPaths } from '../../core/self-backup/named-paths.ts';
 import { formatSourceGlob, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import { cleanPath, isNetworkFileSystem, readBacking } from '../../core/storage/location.ts';
@@ -99,7 +100,8 @@ async function surveyPlace(
   try {
     const { read, isShare } = await locate(onNode, data);
     const realPath = read.kind === 'volume' ? source : read.path;
-    if (type === 'host-path' && belongsToHost(realPath)) return { ...known, realPath, kind: 'system' };
+    if (type === 'host-path' && classifyPlace({ ...signs, name: realPath }) === 'system')
+      return { ...known, realPath, kind: 'system' };
     const files = read.kind === 'folder' ? await sampleFiles(onNode, source, realPath) : [];
     const kind = classifyPlace({ ...signs, isShare, files, isFile: read.kind === 'file' });
     const isWanted = verdict.status !== 'excluded' && (known.isListed || !isDispensable(kind));
@@ -107,11 +109,13 @@ async function surveyPlace(
       read.kind !== 'volume' && verdict.status === 'uncovered' ? await findHostPathObstacle(deps, realPath) : null;
     const needsRoot = refusal?.reason === 'root-not-allowed';
     const place = { ...known, realPath, kind, isShare, needsRoot };
-    const settingsPath = deps.installation?.layout.settingsPath;
     if (refusal && !needsRoot) return { ...place, obstacle: `it ${refusal.detail}; ${refusal.help}` };
-    // A restore of that folder would replace the roots themselves.
-    if (needsRoot && settingsPath && isWithin(settingsPath, realPath))
-      return { ...place, obstacle: `it holds ${settingsPath}; mount a folder that holds only the data of the stack` };
+    const own = needsRoot && (await findOwnPath(next.dataCtx, [source, realPath]));
+    if (own)
+      return {
+        ...place,
+        obstacle: `it overlaps ${own}, which belongs to Windlass; add it to \`backup.volumes.exclude\``,
+      };
     const exclude = data.capture?.exclude ?? [];
     const unreadable = isWanted && (await deps.payloads?.findReadObstacle?.(read, { signal, exclude }));
     return {
@@ -123,6 +127,21 @@ async function surveyPlace(
     if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
     return { ...known, obstacle: error.message };
   }
+}
+
+/** A backup of a store would grow with each copy of itself, and a restore would replace it, a key or the settings. */
+async function findOwnPath(
+  { deps: { installation } }: OperationContext,
+  folders: readonly string[],
+): Promise<string | undefined> {
+  if (!installation?.layout.settingsPath) return undefined;
+  const { settingsPath, workDir } = installation.layout;
+  const named = listNamedPaths((await installation.readSettings()).config)
+    .filter(({ keys, kind }) => kind !== 'place' || keys[0] === 'archives')
+    .map(({ path }) => resolve(workDir, path));
+  return [settingsPath, ...named].find((path) =>
+    folders.some((folder) => isWithin(path, folder) || isWithin(folder, path)),
+  );
 }
 
 const isListed = (settings: BackupConfig, { type, source, location }: DataLocation): boolean =>

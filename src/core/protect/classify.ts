@@ -1,5 +1,6 @@
 // Guesses what a volume or folder holds, from its names, its users and some of its files. In doubt it is data.
 import { basename } from 'node:path';
+import { isHostResource } from '../storage/location.ts';
 import { belongsToHost } from './system-folders.ts';
 
 /** Why each of these kinds is left out. */
@@ -66,6 +67,8 @@ const UPLOADS = anyWord(
   'uploads? attachments? avatars? photos? fotos? pictures? originals camera family personal home.?(?:videos?|movies)',
 );
 const DOCUMENTS = anyWord('documents? dokumente docs scans? consume invoices? notes');
+/** The whole name must match, because a library's folders are named after titles. */
+const PERSONAL_FOLDER = /^(?:uploads?|attachments|documents|photos|pictures)$/i;
 const SETTINGS = anyWord('config\\w* conf settings appdata metadata state backups? playlists?');
 const CACHE = lastWord('caches? transcodes? transcoding');
 const TEMPORARY = /^(?:\/var)?\/te?mp$/;
@@ -89,26 +92,35 @@ const runs = (programs: RegExp, { image, service }: PlaceUse): boolean =>
 
 export function classifyPlace(place: PlaceSigns): DataKind {
   const { name, uses, stacksInside = 0, files = [] } = place;
-  if (belongsToHost(name)) return 'system';
+  if (isHostResource(name)) return 'system';
   // Only the last name of a path counts: `/media/disk1/gitea` and `/mnt/cache/appdata` say nothing about their content.
   const isNamed = (words: RegExp): boolean =>
     [name, ...uses.map(({ target }) => target)].some((path) => words.test(basename(path)));
   const writers = uses.filter(({ isWritable }) => isWritable);
   const owners = writers.length > 0 ? writers : uses;
-  if (place.isFile) return isNamed(DATABASE) ? 'database' : 'data';
   if (writers.some(isServerStorage) || isNamed(DATABASE)) return 'database';
   if (isNamed(UPLOADS)) return 'uploads';
   if (isNamed(DOCUMENTS)) return 'documents';
+  if (belongsToHost(name)) return writers.length > 0 && /\/(?:app)?data(?:\/|$)/.test(name) ? 'data' : 'system';
+  if (place.isFile) return 'data';
   if (stacksInside > 1 && writers.every((use) => runs(FILE_PROGRAMS, use))) return 'others';
   if (files.some((file) => DATABASE_FILE.test(file))) return 'database';
   if (isNamed(SETTINGS) || owners.length === 0) return 'data';
   if (basename(name) !== 'data' && owners.every((use) => isCache(name, use))) return 'cache';
   if (owners.some((use) => runs(UPLOAD_PROGRAMS, use))) return isNamed(MAYBE_MEDIA) ? 'uploads' : 'data';
-  const library = owners.map((use) => findLibraryKind(place, use)).find((kind) => kind !== null);
-  if (library) return library;
+  const folders = [...writers.flatMap(({ target }) => target.split('/')), ...files.map((file) => file.split('/')[0]!)];
+  if (writers.length > 0 && folders.some((folder) => PERSONAL_FOLDER.test(folder))) return 'data';
+  const guesses = owners.map((use) => findLibraryKind(place, use));
+  const library = guesses.find((kind) => kind !== null);
+  // Another writer may keep its own files there, unless the folder's name confirms the guess.
+  const agrees = (use: PlaceUse): boolean =>
+    runs(FILE_PROGRAMS, use) || (isLibraryName(basename(name)) && !PROGRAM_FOLDER.test(use.target));
+  if (library && writers.every((use, index) => guesses[index] !== null || agrees(use))) return library;
   if (place.isShare && !writers.some((use) => isOwnFolder(name, use))) return 'share';
   return 'data';
 }
+
+const isLibraryName = (name: string): boolean => [DOWNLOADS, MEDIA, MAYBE_MEDIA].some((words) => words.test(name));
 
 const isServerStorage = (use: PlaceUse): boolean =>
   /^\/var\/lib\/(?:postgresql|mysql)(?:\/|$)/.test(use.target) ||
@@ -127,7 +139,7 @@ function findLibraryKind({ name, files = [] }: PlaceSigns, use: PlaceUse): 'medi
     // `/srv/music:/data` may be the database of a music server, whose library is another mount.
     const isState = PROGRAM_FOLDER.test(use.target) || (use.target === '/data' && /navidrome|gonic/.test(use.image));
     const names = isState ? [target] : [target, source, ...use.target.split('/')];
-    const word = names.find((part) => [DOWNLOADS, MEDIA, MAYBE_MEDIA].some((words) => words.test(part)));
+    const word = names.find(isLibraryName);
     if (word !== undefined) return DOWNLOADS.test(word) ? 'downloads' : 'media';
     // The programs that keep their state in `/config` share one `/data`, so that they can link downloads into libraries.
     const hasConfig = /(?:son|rad|lid|read|baz)arr|plex|jellyfin|emby|qbittorrent|sabnzbd|nzbget/.test(

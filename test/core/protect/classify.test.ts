@@ -31,6 +31,11 @@ describe('classifyPlace', () => {
     ['player', '/srv/movies:/library', 'media'],
     ['qbittorrent', '/mnt/scratch:/downloads', 'downloads'],
     ['immich-machine-learning', 'models:/cache', 'cache'],
+    ['postgres', '/var/lib/docker/pg:/var/lib/postgresql/data', 'database'],
+    ['shop', '/usr/local/src/shop/uploads:/uploads', 'uploads'],
+    ['unifi', '/usr/lib/unifi/data:/unifi', 'data'],
+    ['shop', '/srv/shop/music:/uploads/music', 'data'],
+    ['agent', '/var/lib/docker:/docker', 'system'],
     ['agent', '/:/host', 'system'],
   ])('takes what %s mounts as %s for %s', (image, mount, kind) => {
     expect(classify(image, mount)).toBe(kind);
@@ -49,6 +54,13 @@ describe('classifyPlace', () => {
     expect(classify('kavita', '/srv/books:/books', { files: ['metadata.db'] })).toBe('database');
     expect(classify('player', '/srv/media:/media', { files: ['a/one.mkv'] })).toBe('media');
     expect(classify('player', '/srv/media:/media', { files: ['a/one.mp4'] })).toBe('data');
+  });
+
+  it('keeps a library that also holds documents, or that another program writes to', () => {
+    expect(classify('sonarr', '/srv/pool:/data', { files: ['documents/a.pdf'] })).toBe('data');
+    expect(classify('sonarr', '/srv/tv:/tv', { files: ['Family Photos/a.mkv'] })).toBe('media');
+    const uses = ['sonarr', 'syncthing'].map((image) => ({ service: image, image, target: '/data', isWritable: true }));
+    expect(classifyPlace({ name: '/srv/pool', uses })).toBe('data');
   });
 
   it('leaves the folders of other stacks out only for a program that manages files', () => {
