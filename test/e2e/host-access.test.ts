@@ -160,11 +160,16 @@ it('refuses each way to the host, unless the stack is listed or the setting is o
   }
 });
 
-it('refuses a remote Compose file before Compose fetches it', async () => {
-  configure({ hostAccess: { allow: [] } });
-  push(NAME, { 'compose.yaml': json({ include: ['https://127.0.0.1:9/fleet.git'], services: { app: IDLE } }) });
-  expect(await listRefusals()).toEqual([expect.stringContaining('remote file')]);
-});
+const REMOTE = 'https://127.0.0.1:9/fleet.git';
+
+it.each([REMOTE, { Path: REMOTE }, { Path: REMOTE, PATH: [] }])(
+  'refuses the include %j before Compose fetches it',
+  async (item) => {
+    configure({ hostAccess: { allow: [] } });
+    push(NAME, { 'compose.yaml': json({ include: [item], services: { app: IDLE } }) });
+    expect(await listRefusals()).toEqual([expect.stringContaining('remote file')]);
+  },
+);
 
 it('refuses a stack that was resolved before the setting was made', async () => {
   configure({});

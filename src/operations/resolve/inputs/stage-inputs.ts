@@ -8,7 +8,7 @@ import { asList } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
-import { isRemote } from '../../../core/spec/load/compose/scan.ts';
+import { isRemote, readInclude } from '../../../core/spec/load/compose/scan.ts';
 import { dirname, resolvePath } from '../../../core/spec/repository-path.ts';
 import { type Parsed, type Path, parseDocuments } from '../../../core/spec/yaml.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -232,7 +232,7 @@ class InputWalker {
       const { include, services, volumes } = asMap(document.value);
       this.#resolution.sources.addDocument(document);
       for (const [index, item] of asList(include).entries())
-        await this.#visitInclude(expandShort(item, 'path'), document.place(['include', index]), scope, ancestors);
+        await this.#visitInclude(item, document.place(['include', index]), scope, ancestors);
       for (const name of Object.keys(asMap(services))) {
         const parts = await this.#listParts(document, name, scope, new Set());
         this.#services.set(name, [...(this.#services.get(name) ?? []), ...parts]);
@@ -252,9 +252,12 @@ class InputWalker {
     }
   }
 
-  async #visitInclude(include: Fields, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
-    // Compose ignores the case of these keys.
-    this.#mayFetch ||= Object.keys(include).some((key) => key !== key.toLowerCase());
+  async #visitInclude(item: unknown, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
+    const include = readInclude(item);
+    // Of two spellings of one key, Compose may take either, so the file that it reads is unknown.
+    const isAmbiguous = Object.keys(include).length < Object.keys(asMap(item)).length;
+    this.#hasRemoteFiles ||= isAmbiguous;
+    this.#mayFetch ||= isAmbiguous;
     const paths = asList(include.path)
       .filter((path) => !this.#isRemote(path, scope))
       .map((path) => this.#locate(path, scope, place));

@@ -54,6 +54,13 @@ export const isRemote = (text: string): boolean =>
   /^github\.com\//.test(text) ||
   /^(?:service|target|docker-image|oci-layout):/.test(text);
 
+/** Returns the long form of an `include` item. Compose ignores the case of its keys, and prefers lower case. */
+export function readInclude(item: unknown): YamlMap {
+  const fields: YamlMap = typeof item === 'string' ? { path: item } : asMap(item);
+  const folded = Object.entries(fields).map(([key, value]) => [key.toLowerCase(), fields[key.toLowerCase()] ?? value]);
+  return Object.fromEntries(folded);
+}
+
 const startsAsPath = (text: string): boolean => /^(?:\.|\/|~|\$)/.test(text);
 
 /** If `only` is set, scans just that service and the services that it extends in the same file. */
@@ -147,14 +154,14 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
   };
 
   if (only === null) {
-    for (const [index, item] of asList(root.include).entries()) {
+    for (const [index, item] of asList(root.include).map(readInclude).entries()) {
       const path: Path = ['include', index];
-      const files = isText(item) ? [item] : asList(asMap(item).path).filter(isText);
-      const directory = asMap(item).project_directory;
+      const files = asList(item.path).filter(isText);
+      const directory = item.project_directory;
       const first = files[0];
       if (first !== undefined)
         add('include', first, path, { files, ...(isText(directory) ? { projectDirectory: directory } : {}) });
-      for (const envFile of asList(asMap(item).env_file)) add('env_file', envFile, [...path, 'env_file']);
+      for (const envFile of asList(item.env_file)) add('env_file', envFile, [...path, 'env_file']);
     }
     for (const [name, service] of Object.entries(services)) scanService(name, asMap(service));
     for (const [section, kind] of [
