@@ -9,6 +9,7 @@ import { createInterface } from 'node:readline';
 import { gzipSync } from 'node:zlib';
 import { OWN_ARCHITECTURE } from '../src/adapters/docker/helper/image-archive.ts';
 import { packTar } from '../src/adapters/docker/helper/tar-format.ts';
+import { until } from '../test/e2e/fleet.ts';
 import { findServerProgram, startRegistry } from '../test/servers.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { getEnvironment, getProgram } from './program.ts';
@@ -82,8 +83,8 @@ export async function benchSoak(commits: number): Promise<readonly SoakRow[]> {
     await log.waitFor(/removed the old image/, log.lines.length, 30_000).catch(() => {});
     await registry.stop();
     execFileSync(process.execPath, [program, 'rollback', STACK, '--yes'], { ...options, stdio: ['ignore', 2, 2] });
-    const running = docker('inspect', '--format', '{{.Config.Image}}', `${STACK}-app-1`);
-    if (running !== `${repository}:${commits - 1}`) throw new Error(`the rollback left ${running} running`);
+    const readRunning = (): string => docker('ps', '--filter', `name=${STACK}-app-1`, '--format', '{{.Image}}');
+    await until(readRunning, (image) => image === `${repository}:${commits - 1}`);
     return [
       ...rows,
       { bench: 'soak', sample: { images: listImages().length }, note: 'rolled back with the registry down' },
