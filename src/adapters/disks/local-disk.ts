@@ -7,6 +7,9 @@ import { readFromDisk } from '../files/disk-calls.ts';
 
 /** With less, a transaction of the state may not fit. */
 const MIN_STATE_BYTES = 256 * 1024;
+const EXT4 = 0xef53;
+/** Root may use the reserve of ext4, except for a last part that the kernel keeps. */
+const MIN_RESERVE_BYTES = 32 * 2 ** 20;
 /** A listing asks once for each stack. */
 const CACHE_MS = 1_000;
 
@@ -31,9 +34,10 @@ export function createFullStateCheck(stateDir: string): () => boolean {
 
 function isFull(path: string): boolean {
   try {
-    const { blocks, bavail, bsize } = statfsSync(path);
-    // Some network file systems report no size at all.
-    return blocks > 0 && bavail * bsize < MIN_STATE_BYTES;
+    const { type, blocks, bavail, bfree, bsize, files, ffree } = statfsSync(path);
+    const hasReserve = type === EXT4 && process.getuid?.() === 0 && bfree * bsize > MIN_RESERVE_BYTES;
+    // Some file systems report no size, or no inodes.
+    return (blocks > 0 && bavail * bsize < MIN_STATE_BYTES && !hasReserve) || (files > 0 && ffree === 0);
   } catch {
     // The next use of the state reports a directory that is gone.
     return false;

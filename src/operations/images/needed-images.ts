@@ -70,12 +70,14 @@ export async function listArchivedImages(
   const { readManifest } = await import('../../core/archive/manifest.ts');
   const store = archives.own ?? archives.store;
   const stale = new Set(state.archive.imageIds.entries().keys());
-  for (const { id, kind } of await store.list()) {
+  for (const entry of await store.list()) {
+    const { id, kind } = entry;
     signal.throwIfAborted();
     stale.delete(id);
     let imageIds = state.archive.imageIds.get(id);
-    if (!imageIds && kind === 'damaged')
-      throw new Fault('ARCHIVE_INVALID', `cannot tell which images archive ${id.slice(0, 12)} needs: it is unreadable`);
+    // A read error may pass. Any other damage rules out a restore, and must not stop the clean-up for good.
+    if (!imageIds && entry.kind === 'damaged' && entry.code === 'ARCHIVE_FAILED')
+      throw new Fault(entry.code, `cannot tell which images archive ${id.slice(0, 12)} needs: ${entry.why}`);
     if (!imageIds && kind === 'archive') {
       const read = readManifest((await store.manifest(id)).bytes);
       imageIds = read.kind === 'archive' ? read.manifest.images.flatMap(({ imageId }) => imageId ?? []) : [];

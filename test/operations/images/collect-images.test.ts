@@ -1,5 +1,5 @@
 // Which of the images that Windlass pulled are removed, and what `doctor` says about the others.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { checkSpace } from '../../../src/app/system/doctor/space-checks.ts';
@@ -91,6 +91,15 @@ it('spares the images of an archive and of a helper', async () => {
   await world.archives.remove(archive);
   await collect();
   expect(listVersions()).toEqual([2, 3, 4]);
+});
+
+it.each([
+  ['ARCHIVE_FAILED', [1, 2, 3]],
+  ['ARCHIVE_DAMAGED', [2, 3]],
+])('waits for an archive with %s only if that may pass', async (code, kept) => {
+  vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([{ kind: 'damaged', id: 'a', code, why: '' }]);
+  await deploy(1, 2, 3);
+  expect(listVersions()).toEqual(kept);
 });
 
 it('keeps the job images of the deployed and the previous revision', async () => {
