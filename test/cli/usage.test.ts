@@ -42,7 +42,7 @@ describe('help', () => {
 
   it('shows examples that the parser understands', async () => {
     for (const command of COMMANDS) {
-      const argv = (command.example.split(/ [|>] /)[0] ?? '').match(/"[^"]*"|\S+/g)?.slice(1) ?? [];
+      const argv = (command.example.split(/ (?:[|>]|--) /)[0] ?? '').match(/"[^"]*"|\S+/g)?.slice(1) ?? [];
       const { code, err } = await windlass(null, [...argv.map((word) => word.replaceAll('"', '')), '--help']);
       expect([command.example, code, err]).toEqual([command.example, 0, '']);
     }

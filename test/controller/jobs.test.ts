@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { App } from '../../src/app/app.ts';
 import { Controller } from '../../src/controller/controller.ts';
+import { listSettingChanges } from '../../src/core/plan/setting-changes.ts';
 import { listJobStatuses, skipMissedSlots } from '../../src/operations/jobs/job-schedule.ts';
 import { QUIET_CALL } from '../app/quiet-call.ts';
 import { windlass } from '../cli/fake-terminal.ts';
@@ -101,6 +102,14 @@ it.each([
 });
 
 describe('a schedule', () => {
+  it('is in the plan of a new stack, which says that each copy runs it', async () => {
+    fleet.sim.source.push(shop({ work: minutely('true') }));
+    expect((await cli('plan')).out).toMatch(/jobs.work.schedule.*UTC/);
+    const [{ stack }] = await fleet.sim.evaluate();
+    const changes = listSettingChanges(undefined, { ...stack, previousCopy: 'shop@attic' });
+    expect(changes.find(({ path }) => path === 'jobs.work.schedule').after).toContain('shop@attic');
+  });
+
   it('takes effect without a new container, and so does a new script', async () => {
     await fleet.deploy(shop());
     const { id } = fleet.container('web');
