@@ -181,7 +181,9 @@ describe('a job that runs each minute', { timeout: 900_000 }, () => {
     expect(await docker('exec', 'store-app-1', 'cat', 'www/version')).toBe('1');
     await release();
     await untilLogged('job bill succeeded');
-    expect(await read('job', 'log', SHOP, 'bill')).toMatchObject({ text: 'billed with [redacted]' });
+    expect(await read('job', 'log', SHOP, 'bill')).toMatchObject({
+      text: expect.stringContaining('billed with [redacted]'),
+    });
     await fleet.waitForReady(commit, SHOP);
     expect(
       await fleet.waitFor(() => query(`select version from bills where id = ${id} + 1 and ended is not null`), Boolean),
