@@ -4,7 +4,7 @@ import { listRunningJobs } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { describeUnfinishedWork } from '../operations/hooks/unfinished-work.ts';
 import { getJobStatus, updateJobPause } from '../operations/jobs/job-schedule.ts';
-import { isFollowed, resumeJob, runJob } from '../operations/jobs/run-job.ts';
+import { isFollowed, isHalfDeployed, resumeJob, runJob } from '../operations/jobs/run-job.ts';
 import { isTurnReserved, renewRequestTurn } from '../operations/jobs/wait-for-jobs.ts';
 import { listReplacements } from '../operations/lifecycle/replaced-copies.ts';
 import { isLocked } from '../state/leases.ts';
@@ -88,14 +88,8 @@ export class JobSchedule {
 
   #hasOtherWork(stack: string): boolean {
     const { deps, ctx, queue } = this.#node.scope;
-    const attempt = deps.store.attempt(stack);
-    // The deployed version must not meet the data or the files of one that is half deployed.
-    const isHalfDeployed =
-      attempt !== null &&
-      attempt.operation !== 'heal' &&
-      (attempt.touched === true || attempt.completedPhases.length > 0);
     return (
-      isHalfDeployed ||
+      isHalfDeployed(deps, stack) ||
       queue.isBusy(stack) ||
       isLocked(deps, stack) ||
       isTurnReserved(deps, stack) ||

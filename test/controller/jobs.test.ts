@@ -163,6 +163,28 @@ describe('a schedule', () => {
     expect(fleet.container('web').spec.image).toBe(image);
   });
 
+  it('gives a job no retry after its stack was stopped', async () => {
+    await fleet.deploy(shop({ work: minutely('sleep 20; echo try; exit 1', { retries: 3 }) }));
+    await untilRunning();
+    expect((await cli('stack', 'stop', 'shop')).code).toBe(0);
+    await fleet.until(() => status().last);
+    expect(fleet.sim.deps.state.stack.jobLogs.get('shop/work').match(/try/g)).toHaveLength(1);
+  });
+
+  it('leaves the jobs of a half deployed stack to the host', async () => {
+    const work = minutely('true', { manual: true });
+    await apply(shop({ work }));
+    fleet.sim.world.setBehaviour('shop/web', behaviours.crashLoop);
+    fleet.sim.source.push(shop({ work, version: 2 }));
+    await untilMidMinute(1);
+    await fleet.sim.run(runOnce());
+    const served = new App(fleet.sim.deps).jobs.run({ stack: 'shop', job: 'work', isServed: true }, QUIET_CALL);
+    await expect(fleet.sim.run(served)).rejects.toMatchObject({ code: 'LOCK_HELD' });
+    expect(jobContainer()).toBeUndefined();
+    expect((await cli('job', 'run', 'shop', 'work')).err).toContain('warning');
+    expect(jobContainer().spec.image).toBe('windlass-test/web:1');
+  });
+
   it('lets the fix for a failing stack pass, and stops a job that a commit corrects', async () => {
     const [work, web] = [minutely('sleep 280'), 'restart: always'];
     await fleet.deploy(shop({ work, web }));

@@ -7,6 +7,7 @@ import { isAncestryFault } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
+import { listRunningJobs } from '../../operations/guards/blocking-states.ts';
 import { removeUnusedImages } from '../../operations/images/collect-images.ts';
 import { overtakesJobs, stopCorrectedJobs, waitForJobs } from '../../operations/jobs/wait-for-jobs.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
@@ -54,12 +55,14 @@ export async function applyPlan(
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
   if (view.rejection) throw view.rejection;
+  // A stale plan must not stop the job of a newer commit.
+  if (listRunningJobs(ctx.deps).length > 0) await acceptSnapshot(ctx, view);
   for (const planned of view.work) stopCorrectedJobs(ctx.deps, planned);
   const waiting = [
     ...view.work.flatMap((planned) => (overtakesJobs(ctx.deps, planned) ? [] : planned.name)),
     ...(options.prune ? listUnguarded(view.prunePlan).map(({ stack }) => stack) : []),
   ];
-  // The wait comes first, so that a commit which is accepted meanwhile makes this plan stale.
+  // A commit that is accepted during the wait makes this plan stale too.
   const endTurn = await waitForJobs(ctx, waiting, {
     signal: options.stop ?? options.signal ?? new AbortController().signal,
     note,

@@ -4,7 +4,7 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadStackAtRevision } from '../../operations/hooks/load-revision.ts';
 import { type ExecInput, execCommand } from '../../operations/jobs/exec-command.ts';
-import { assertJobExists, isFollowed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
+import { assertJobExists, isFollowed, isHalfDeployed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
 import type { LogLine } from '../../ports/container-engine.ts';
 import { type FinishedJob, toJobId } from '../../state/records/job.ts';
 import type { Call, StackInput, StreamCall } from '../call.ts';
@@ -36,6 +36,7 @@ export async function runJobByHand(
     note(`waiting for the earlier run of ${job}, whose process has exited`);
     await resumeJob(ctx, earlier, detached);
   }
+  if (!isServed) warnIfHalfDeployed(ctx, stack, note);
   const result = await runJob(ctx, stack, job, {
     trigger,
     onLine: onItem,
@@ -46,6 +47,14 @@ export async function runJobByHand(
   throw new Fault('JOB_FAILED', `job ${job} of ${stack} ${result.outcome}: ${result.message}`, {
     data: { stack, cure: `\`windlass job log ${stack} ${job}\` shows its output` },
   });
+}
+
+/** It is no refusal, because the repair of that deploy may need this very work. */
+function warnIfHalfDeployed({ deps }: OperationContext, stack: string, note: Call['note']): void {
+  if (deps.store.applied(stack) && isHalfDeployed(deps, stack))
+    note(
+      `warning: a deploy of ${stack} has not finished; this runs the version before it, on data that it may have migrated`,
+    );
 }
 
 export async function getJobLog(ctx: OperationContext, { stack, job }: JobInput): Promise<JobLog> {
@@ -60,5 +69,6 @@ export async function getJobLog(ctx: OperationContext, { stack, job }: JobInput)
 /** No route may call this: a free command is root on the stack's node. */
 export async function execInService(ctx: OperationContext, input: ExecInput, call: Call): Promise<number> {
   await requireStack(ctx, input.stack);
+  if (input.isNew) warnIfHalfDeployed(ctx, input.stack, call.note);
   return execCommand(ctx, input, call);
 }

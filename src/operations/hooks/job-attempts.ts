@@ -74,7 +74,9 @@ export class JobAttempts {
     return this.#watch(running, running.action.timeoutMs, async (signal) => {
       const { job } = running.action;
       const subject = await loadJobSubject(this.#ctx, this.#applied, job, signal);
-      await hideDeployedSecrets(this.#ctx, this.#applied.stack);
+      // A new container gets only values that this process reads, but a running one may hold others.
+      if (job.context === 'exec') await this.#guardOutput(running);
+      else await hideDeployedSecrets(this.#ctx, this.#applied.stack);
       const { secrets } = renderPhaseActions(withJobsAsTest(subject.stack, [job.name]), subject.snapshot, 'test');
       return createHookDeps(this.#ctx, subject, secrets, undefined);
     });
@@ -90,8 +92,7 @@ export class JobAttempts {
     if (action.job.context !== 'container') return INTERRUPTED;
     const { kind } = await ports.findJob(name, signal);
     if (kind === 'absent' || kind === 'created') return INTERRUPTED;
-    this.#showsOutput = await this.#hideSecrets(running).catch(() => false);
-    if (!this.#showsOutput) this.log.note('(the output is left out, because the secrets to redact cannot be read)');
+    await this.#guardOutput(running);
     const remainingMs = kind === 'ended' ? KILL_MS : Math.max(deadlineMs - clock.nowMs(), 1);
     return this.#watch(running, remainingMs, async () => ({
       ...this.#watcher,
@@ -101,10 +102,8 @@ export class JobAttempts {
 
   /** Returns false if the run must end instead. */
   async waitForRetry({ attempt }: RunningJob, { message }: JobResult): Promise<boolean> {
-    const { signal, onLine } = this.#options;
-    const text = `(attempt ${attempt} failed: ${message})`;
-    this.log.note(text);
-    onLine?.({ stream: 'stderr', text });
+    const { signal } = this.#options;
+    this.#note(`(attempt ${attempt} failed: ${message})`);
     await this.#watcher.clock.sleep(computeRetryDelayMs(attempt), signal).catch(() => {});
     return !signal.aborted;
   }
@@ -114,6 +113,16 @@ export class JobAttempts {
     const { ports } = this.#watcher;
     if (ports.removesEveryJob || action.job.deleteAfter[outcome === 'succeeded' ? 'success' : 'failure'])
       await ports.removeJob(jobContainerName(this.#run, action, attempt), AbortSignal.timeout(KILL_MS));
+  }
+
+  async #guardOutput(running: RunningJob): Promise<void> {
+    this.#showsOutput = await this.#hideSecrets(running).catch(() => false);
+    if (!this.#showsOutput) this.#note('(the output is left out, because the secrets to redact cannot be read)');
+  }
+
+  #note(text: string): void {
+    this.log.note(text);
+    this.#options.onLine?.({ stream: 'stderr', text });
   }
 
   async #hideSecrets({ run, action }: RunningJob): Promise<boolean> {

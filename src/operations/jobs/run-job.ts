@@ -38,6 +38,22 @@ const getId = ({ run, action }: RunningJob): string => toJobId(run.stack, action
 /** Whether a process watches the job, and will record its result. */
 export const isFollowed = (deps: Dependencies, running: RunningJob): boolean => isLocked(deps, getId(running));
 
+/** Whether the deployed version would meet the data or the files of a newer one. */
+export function isHalfDeployed({ store }: Dependencies, stack: string): boolean {
+  const attempt = store.attempt(stack);
+  if (attempt === null || attempt.operation === 'heal') return false;
+  return attempt.touched === true || attempt.completedPhases.length > 0;
+}
+
+/** What has overtaken or stopped the stack may be why the job failed, and its version must then not start again. */
+function mayRetry(deps: Dependencies, { run: { stack, digest, startedAtMs } }: RunningJob): boolean {
+  const { store } = deps;
+  const attempt = store.attempt(stack);
+  if (isHalfDeployed(deps, stack) || (attempt?.lastFault === null && attempt.operation !== 'heal')) return false;
+  const isHeld = store.holds(stack).some(({ kind, sinceMs }) => kind !== 'suspended' && sinceMs >= startedAtMs);
+  return !isHeld && store.applied(stack)?.desired.digest === digest;
+}
+
 /** Returns a failure as a result. Throws LOCK_HELD if the job is running, or if other work has the stack. */
 export async function runJob(
   parent: OperationContext,
@@ -74,6 +90,10 @@ export async function runJob(
     // Other work looks for jobs under the stack's lease, so either it sees this record or the job does not start.
     await withGate(deps, [{ operation: 'job', stack: name, desired }], { signal, outermost: true }, async () => {
       assertIdle();
+      if ((options.onlyManual || trigger === 'schedule') && isHalfDeployed(deps, name))
+        throw new Fault('LOCK_HELD', `job ${job} cannot run: a deploy of ${name} has stopped halfway`, {
+          data: { stack: name, cure: "fix or roll back that deploy, or run the job on the controller's host" },
+        });
       if (store.applied(name)?.atMs !== applied.atMs)
         throw new Fault('LOCK_HELD', `stack ${name} was deployed while job ${job} was prepared`, {
           data: { cure: 'run the job again' },
@@ -148,7 +168,7 @@ async function followJob(
   options: FollowOptions,
 ): Promise<FinishedJob> {
   const { deps } = ctx;
-  const { state, store, clock } = deps;
+  const { state, clock } = deps;
   const { run, action } = first;
   const id = getId(first);
   const [corrected, ended] = [new AbortController(), new AbortController()];
@@ -173,9 +193,7 @@ async function followJob(
     let running = first;
     let result = running.result ?? (await attempts[how](running));
     while (!running.result && result.outcome === 'failed' && running.attempt <= action.retries) {
-      // A fix may have overtaken the job, whose version must then not start again.
-      if (!(await attempts.waitForRetry(running, result)) || store.applied(run.stack)?.desired.digest !== run.digest)
-        break;
+      if (!(await attempts.waitForRetry(running, result)) || !mayRetry(deps, running)) break;
       running = { ...running, attempt: running.attempt + 1, deadlineMs: clock.nowMs() + action.timeoutMs };
       updateRecord(deps, id, { running });
       result = await attempts.start(running);
