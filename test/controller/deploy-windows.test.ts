@@ -99,6 +99,18 @@ describe('a deploy window', () => {
     await until(() => readImage() === undefined && isRenamed() === 'store/compose.yaml' in files);
   });
 
+  it.each([
+    ['failed', `${web('busybox:1')}    command: sh -c "exit 1"\n`, 22],
+    ['was in sync', web('busybox:1'), 21],
+  ])('of a removal follows what was deployed, if the commit that dropped it %s', async (_, compose, hour) => {
+    const files = { 'stacks/shop/stack.yaml': null, 'stacks/shop/compose.yaml': compose };
+    await pushUnder([], files, { ...FROZEN_STACK, 'blog/compose.yaml': web('web:2') });
+    await sim.run(sim.clock.sleep(30_000));
+    sim.source.push({ 'stacks/shop': null });
+    await until(() => readImage() === undefined);
+    expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(hour);
+  });
+
   it('is not needed to heal the applied revision while the newest one is invalid', async () => {
     await pushUnder([], { 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnonsense: true\n' });
     await until(() => condition('Ready')?.reason === 'InvalidSpec' || condition('Stalled')?.reason === 'InvalidSpec');

@@ -49,9 +49,18 @@ export async function findEndedHold(
   if (!hold || !snapshot.fleet.stacks.has(stack)) return null;
   const { commit } = snapshot.revision;
   const held = await findHeldCommit(ctx, stack, hold, readAcceptedCommit(ctx.deps) ?? commit).catch(ignoreFault);
-  return held !== null && (await ctx.versions.compare(stack, held, commit, { areTrusted: true })) === 'changed'
-    ? hold
-    : null;
+  if (held === null || held === commit) return null;
+  const { heldCommits } = ctx.deps.state.stack;
+  const resolves = async (id: string) => (await ctx.versions.read(stack, id)) !== null;
+  const comparison = await ctx.versions.compare(stack, held, commit, { areTrusted: true });
+  if (comparison === 'unknown') return null;
+  // If the two commits never resolved at the same time, a renamed host file may be all that has changed.
+  if (comparison === 'changed' && (heldCommits.get(stack)?.invalid !== commit || (await resolves(held)))) return hold;
+  // The hold moves on to this commit, because the host files of the earlier one may now be deleted.
+  const next = comparison !== 'broken' && (await resolves(commit)) ? { commit } : { commit: held, invalid: commit };
+  if (readAcceptedCommit(ctx.deps) === commit && findBoundHold(ctx.deps, stack)?.sinceMs === hold.sinceMs)
+    heldCommits.put(stack, { sinceMs: hold.sinceMs, ...next });
+  return null;
 }
 
 /** Deletes the hold if the accepted commit ends it, so that reverting the commit does not bring it back. */

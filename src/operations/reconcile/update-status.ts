@@ -50,10 +50,11 @@ export function updateStackStatus(
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
-  if (evaluated) storeWindows(deps, evaluated);
+  const isConverged = CONVERGED.some((kind) => kind === outcome.kind);
+  if (evaluated && isConverged && !evaluated.rolledBackFrom) storeWindows(deps, evaluated);
   if (evaluated) recordExternalNetworks(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
-  if (CONVERGED.some((kind) => kind === outcome.kind)) updateHealthRecord(deps, stack, { replicas: undefined });
+  if (isConverged) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);
   const previous = store.conditions(stack);
   const health = evaluated && readHealth(deps, evaluated, applied, result.newest);
@@ -91,8 +92,8 @@ export function updateStackStatus(
 }
 
 /** By the time of a stack's removal, its declaration is gone. */
-function storeWindows({ state }: Dependencies, { name, snapshot, rolledBackFrom }: EvaluatedStack): void {
-  const windows = omitFleetFreezes(rolledBackFrom?.windows ?? snapshot.fleet.stacks.get(name)?.windows ?? []);
+function storeWindows({ state }: Dependencies, { name, snapshot }: EvaluatedStack): void {
+  const windows = omitFleetFreezes(snapshot.fleet.stacks.get(name)?.windows ?? []);
   if (JSON.stringify(windows) !== JSON.stringify(state.stack.windows.get(name) ?? []))
     state.stack.windows.put(name, windows);
 }

@@ -54,8 +54,11 @@ export function defineStackScope(store: StateStore) {
     resumedRollbacks: define<{ readonly digest: string; readonly pullRequests: readonly number[] }>('resumed/', {
       clearOn: 'always',
     }),
-    /** The commit whose version of the stack the hold of that time keeps out. */
-    heldCommits: define<{ readonly sinceMs: number; readonly commit: string }>('held-commit/', { clearOn: 'always' }),
+    /** The last commit with the version that the hold of that time keeps out, and a later one that did not resolve. */
+    heldCommits: define<{ readonly sinceMs: number; readonly commit: string; readonly invalid?: string }>(
+      'held-commit/',
+      { clearOn: 'always' },
+    ),
     /** Whether each of the last compared commits changed the stack, by `PARENT COMMIT`. It only saves calls of Compose. */
     comparedCommits: define<Readonly<Record<string, boolean>>>('compared-commits/', { clearOn: 'always' }),
     /** The windows that the stack's removal obeys. Absent if it never had any, or if an older version deployed it. */
