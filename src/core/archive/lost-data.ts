@@ -13,7 +13,7 @@ export const toDataKey = ({ kind, name }: { readonly kind: string; readonly name
   `${kind} ${name.replace(/^\.generation-\d+\//, '')}`;
 
 /** A tar always has an entry for its root. */
-const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
+export const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
   kind === 'file' || kind === 'dump' || rebuilt !== undefined || entries.count > 1;
 
 /** Returns the reason to keep each such backup, by ID. `backups` are the intact backups of one stack, in any order. */

@@ -51,5 +51,9 @@ export function summarizeRehearsal({ outcome, step, message }: Rehearsal): strin
 /** Whether the result is as good as a pass. */
 export const isClear = ({ outcome, neverHadData }: Rehearsal): boolean => outcome === 'passed' || neverHadData === true;
 
+/** Whether the result is as bad as a failure. On a copy that lacked data, that takes an old version that worked there. */
+export const hasUpdateFailed = ({ outcome, code }: Rehearsal): boolean =>
+  outcome === 'failed' || code === 'REHEARSAL_FAILED';
+
 export const describeTimeLimit = (timeoutMs: number): string =>
   `it took longer than ${formatDuration(timeoutMs)}; raise \`rehearsals.timeout\` in windlass.yaml`;

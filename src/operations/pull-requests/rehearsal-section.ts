@@ -7,7 +7,7 @@ import { digestParts } from '../../core/render/content-digests.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
-import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { hasUpdateFailed, type Rehearsal } from '../../core/status/rehearsal.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
 import { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -184,6 +184,7 @@ function describeBasis(
 function judgeResult({ state }: Dependencies, declared: LoadedStack, result: Rehearsal): Row {
   const { stack, outcome, code, neverHadData } = result;
   if (neverHadData) return { stack, outcome: 'without data', result };
+  if (hasUpdateFailed(result)) return { stack, outcome: 'failed', code, result };
   const isAccepted = outcome === 'inconclusive' && findStackSafeguards(state, declared)?.acceptsInconclusive === true;
   return { stack, outcome, code, result, isAccepted };
 }

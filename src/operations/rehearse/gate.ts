@@ -1,5 +1,6 @@
 // Gives a deploy the result of its update's rehearsal. It takes the backups that are missing for it, and reuses an earlier
 // result where that still holds.
+import type { Manifest } from '../../core/archive/manifest.ts';
 import { holdsData } from '../../core/archive/partial.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isCircumstance } from '../../core/status/circumstance.ts';
@@ -35,21 +36,24 @@ export const createRehearseAction =
       }
       return renewed.has(name);
     };
+    // A folder that its service empties when it stops is empty in every archive.
+    const isFresh = (name: string, { madeAtMs }: Manifest): boolean =>
+      renewed.has(name) || madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity);
     // The rehearsal reports why the archives cannot be read.
     for (const name of listNeededStacks(update, neighbours))
-      if (await lacksUsableArchive(ctx, name, signal).catch(ignoreFault)) await renew(name);
+      if (await lacksUsableArchive(ctx, name, isFresh, signal).catch(ignoreFault)) await renew(name);
 
     const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
     const key = members && computeRehearsalKey(update, members, await ctx.observer.observe('known'));
     const earlier = listRehearsals(ctx.deps, stack).find((stored) => key !== null && stored.key === key)?.result;
     // A stack may have gained data that no backup covers since it passed.
     const holds = async (): Promise<boolean> =>
-      (await compareData(ctx, members!.at(-1)!, signal, update)).missing.length === 0;
+      problems.length === 0 && (await compareData(ctx, members!.at(-1)!, signal, update)).missing.length === 0;
     if (earlier && (earlier.outcome === 'passed' ? await holds() : reusesFailure)) {
       note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
       return earlier;
     }
-    const subject = { stack, revision: snapshot.revision.commit, plan: async () => update };
+    const subject = { stack, revision: snapshot.revision.commit, plan: async () => update, isFresh };
     const run = () =>
       rehearse(ctx, { ...subject, hasNewArchive: renewed.has(stack) }, { ...options, trigger: 'deploy', turn: 'wait' });
     let result = await run();
@@ -73,7 +77,12 @@ export function listNeededStacks(
   return [...names].reverse();
 }
 
-async function lacksUsableArchive(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<boolean> {
+async function lacksUsableArchive(
+  ctx: OperationContext,
+  stack: string,
+  isFresh: (stack: string, manifest: Manifest) => boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { archives } = requireArchiveTools(ctx.deps);
   const newest = (await archives.store.list()).find(
     (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
@@ -88,7 +97,8 @@ async function lacksUsableArchive(ctx: OperationContext, stack: string, signal: 
         plan.target === stack && phase === 'done' && endedAtMs > manifest.madeAtMs && plan.archive !== id,
     );
   if (isReplaced) return true;
-  const { missing, live } = await compareData(ctx, { stack, manifest }, signal);
+  const { missing, filledSince, live } = await compareData(ctx, { stack, manifest }, signal);
+  if (filledSince.length > 0 && !isFresh(stack, manifest)) return true;
   return missing.some(({ isCurable }) => isCurable) || (live === 'filled' && !holdsData(manifest));
 }
 

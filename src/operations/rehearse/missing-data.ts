@@ -1,7 +1,7 @@
 // Compares the data that a live stack has with what its archive gives a copy.
 import { join } from 'node:path';
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
-import { toDataKey } from '../../core/archive/lost-data.ts';
+import { hasData, toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData, holdsData } from '../../core/archive/partial.ts';
 import { listMounts } from '../../core/compose/project.ts';
@@ -32,6 +32,8 @@ export interface MissingData {
 
 export interface DataComparison {
   readonly missing: readonly MissingData[];
+  /** Describes each place that was empty at the backup, and has content now. */
+  readonly filledSince: readonly string[];
   /** The storage that a backup would read now. It is only looked at if the archive is empty. */
   readonly live: 'none' | 'empty' | 'filled';
 }
@@ -52,19 +54,24 @@ export async function compareData(
     description: `${detail}: see \`windlass backups coverage ${stack}\`, and ${help}`,
     isCurable: next !== null,
   }));
-  if (!next) return { missing: recorded, live: 'filled' };
+  if (!next) return { missing: recorded, filledSince: [], live: 'filled' };
 
   const { locations } = next.capture;
   const mayHoldData = (source: string, isMounted = true) =>
     isFilled({ ...ctx.deps, payloads: next.payloads }, source, isMounted, signal);
   const optOuts = update ? (getBackupSettings(update.stack).volumes?.exclude ?? []) : [];
   const missing: MissingData[] = [...recorded];
+  const filledSince: string[] = [];
   for (const data of locations) {
     const { source, location, verdict, mounts } = data;
     if (!verdict || verdict.status === 'excluded' || matchesAnyGlob(optOuts, location)) continue;
     const isCurable = verdict.status === 'captured';
     // What a service only reads counts if the stack asks for its backup.
     const isData = mounts.some(({ isWritable }) => isWritable) || data.capture?.identity.kind === 'host';
+    if (isData && wasEmpty(manifest, data) && (await mayHoldData(source, manifest.runtime !== 'swarm')))
+      filledSince.push(
+        `${formatSourceGlob(location)} was empty at the last backup of ${stack}: ${help}, or add it to \`backup.volumes.exclude\``,
+      );
     if (!isData || isArchived(manifest, data)) continue;
     // The path of a Swarm service may be on any host.
     if (manifest.runtime !== 'swarm' && !(await mayHoldData(source))) continue;
@@ -81,10 +88,10 @@ export async function compareData(
   }
 
   const captured = locations.filter(({ capture }) => capture);
-  if (captured.length === 0) return { missing, live: 'none' };
+  if (captured.length === 0) return { missing, filledSince, live: 'none' };
   for (const { source } of captured)
-    if (holdsData(manifest) || (await mayHoldData(source))) return { missing, live: 'filled' };
-  return { missing, live: 'empty' };
+    if (holdsData(manifest) || (await mayHoldData(source))) return { missing, filledSince, live: 'filled' };
+  return { missing, filledSince, live: 'empty' };
 }
 
 function isArchived({ mounts, payloads }: Manifest, { source, capture, verdict }: DataLocation): boolean {
@@ -92,6 +99,12 @@ function isArchived({ mounts, payloads }: Manifest, { source, capture, verdict }
   // A mount inside a folder is judged with that folder, unless the archive left it out.
   if (!capture) return verdict?.status === 'captured' && !mounts?.some((mount) => mount.source === source);
   return payloads.some((payload) => toDataKey(payload) === toDataKey(capture.identity));
+}
+
+/** A payload says nothing about what a dump replaces, or what its globs left out. */
+function wasEmpty({ payloads }: Manifest, { capture }: DataLocation): boolean {
+  const payload = capture && payloads.find((one) => toDataKey(one) === toDataKey(capture.identity));
+  return payload !== undefined && !hasData(payload) && payload.file === undefined && !payload.exclude?.length;
 }
 
 /** What cannot be read may hold data. */

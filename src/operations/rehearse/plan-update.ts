@@ -20,6 +20,8 @@ export interface RehearsalSubject {
   readonly source?: Pick<Source, 'blob'>;
   /** Set if the archive was taken for this update, so that it shows what data the stack has. */
   readonly hasNewArchive?: boolean;
+  /** Set by the gate. Tells whether an archive was taken during this deploy, so that another would have no more. */
+  readonly isFresh?: (stack: string, manifest: Manifest) => boolean;
   /** It is stored with the result. */
   readonly basis?: string;
 }
@@ -28,7 +30,11 @@ export const hasPendingChange = ({ applied, diff }: EvaluatedStack): boolean =>
   applied !== null && diff.situation !== 'same' && diff.situation !== 'drift';
 
 /** Tells which services the rehearsal is about. The diff cannot, because it has repairs too. */
-export async function describePurpose(update: EvaluatedStack, manifest: Manifest): Promise<Required<CopyPurpose>> {
+export async function describePurpose(
+  update: EvaluatedStack,
+  manifest: Manifest,
+  onClientLeftOut: (service: string) => void,
+): Promise<Required<CopyPurpose>> {
   const { stack, applied, resolved, images, health } = update;
   const identify = ({ digest, hash, build, mounts }: DesiredService): string =>
     JSON.stringify([digest ?? hash, build?.digest, mounts.map((mount) => mount.digest)]);
@@ -40,7 +46,7 @@ export async function describePurpose(update: EvaluatedStack, manifest: Manifest
   const working = [...deployed.keys()].filter((name) => !health.problems.some(({ service }) => service === name));
   return {
     subjects: resolved.desired.services.filter(isChanged).map(({ name }) => name),
-    update: { stack, project: await resolved.project(), working },
+    update: { stack, project: await resolved.project(), working, onClientLeftOut },
   };
 }
 

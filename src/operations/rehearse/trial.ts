@@ -18,6 +18,7 @@ import type { OperationContext } from '../context.ts';
 import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
+import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { recordAnonymousVolumes } from '../restore/drill/clean-up.ts';
@@ -74,6 +75,8 @@ export class Trial {
   #taken: readonly string[] = [];
   /** The data that should be backed up and is not in the copy. */
   readonly #missing: string[] = [];
+  /** The left-out services that depend on an updated one. Without them the update can fail, but not pass. */
+  readonly #clients: string[] = [];
   #data: 'present' | 'absent' | 'never' = 'present';
   /** Why the version before the update does not come up in the copy. */
   #earlierFault: Fault | null = null;
@@ -117,7 +120,7 @@ export class Trial {
     const contexts = this.#openContexts(vault);
     const { isolated } = contexts;
     const rehearsal = { memoryBytes: this.#limits.memoryBytes };
-    const purpose = await describePurpose(planned, member.manifest);
+    const purpose = await describePurpose(planned, member.manifest, (service) => this.#clients.push(service));
     const copies = await restoreCopies(
       ctx,
       isolated,
@@ -198,12 +201,18 @@ export class Trial {
           payload !== null && name === (source ?? name) && shared.some(({ key }) => liveNames[key] === name),
       );
     const needed = copied.filter((member) => member.neighbour?.use !== 'reachable' || lends(member));
+    const hasData = needed.some(({ manifest }) => holdsData(manifest));
+    const hasGate = Boolean(findStackSafeguards(ctx.deps.state, planned.stack)?.rehearsal);
     for (const member of needed) {
       const isOwn = member === needed.at(-1);
-      const { missing, live } = await compareData(ctx, member, signal, isOwn ? planned : undefined);
+      const { missing, filledSince, live } = await compareData(ctx, member, signal, isOwn ? planned : undefined);
       for (const { source, description } of missing)
         if (!copied.some((other) => lends(other, source))) this.#missing.push(description);
-      if (this.#data === 'absent' || needed.some(({ manifest }) => holdsData(manifest))) continue;
+      // Before it deploys, a gate takes a new backup and rehearses again.
+      if (this.#subject.isFresh?.(member.stack, member.manifest) ?? hasGate)
+        this.#gaps = [...this.#gaps, ...filledSince];
+      else if (hasData) this.#missing.push(...filledSince);
+      if (this.#data === 'absent' || hasData) continue;
       const isEmpty = live === 'empty' || (isOwn && this.#subject.hasNewArchive);
       this.#data =
         live === 'none' || (isEmpty && (await hasOnlyEmptyArchives(ctx.deps, member.stack))) ? 'never' : 'absent';
@@ -299,6 +308,11 @@ export class Trial {
     const lack = this.#missing.length > 0 ? `the copy lacks data: ${this.#missing.join('; ')}` : null;
     if (!fault) {
       if (lack) return undecided(lack, 'REHEARSAL_NO_DATA');
+      if (this.#data === 'present' && this.#clients.length > 0)
+        return undecided(
+          `the update was tried without services that depend on it: ${this.#clients.join(', ')}. ${explainIsolation(this.#taken)}`,
+          'REHEARSAL_INCONCLUSIVE',
+        );
       if (this.#data === 'present')
         return { outcome: 'passed', code: '', message: 'the update works on a copy of the data' };
       const why =
@@ -312,20 +326,25 @@ export class Trial {
       return undecided(
         `the copy needs more than ${formatSize(this.#limits.memoryBytes)} of memory; raise \`rehearsals.memory\` in windlass.yaml`,
       );
+    const excuse = this.#findExcuse(fault);
+    if (lack && !STEPS_WITHOUT_DATA.includes(this.#step))
+      return undecided(`${fault.message}, but ${lack}`, excuse === null ? 'REHEARSAL_FAILED' : fault.code);
+    return excuse === null ? { outcome: 'failed', code: fault.code, message: fault.message } : undecided(excuse);
+  }
+
+  /** Says why the update may not be to blame for the error, or returns null. */
+  #findExcuse(fault: Fault): string | null {
     if (!STEPS_WITHOUT_DATA.includes(this.#step)) {
-      if (lack) return undecided(`${fault.message}, but ${lack}`);
       if (this.#earlierFault)
-        return undecided(
-          `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`,
-        );
+        return `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`;
       if (this.#bystanders.includes(String(fault.data['service'])))
-        return undecided(`${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`);
+        return `${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`;
     }
     const preparation = PREPARATIONS[this.#step];
-    if (preparation !== undefined) return undecided(preparation + fault.message);
+    if (preparation !== undefined) return preparation + fault.message;
     if (this.#newAccess.length > 0)
-      return undecided(`the update may need what no copy gets: ${fault.message}. ${explainIsolation(this.#newAccess)}`);
-    return { outcome: 'failed', code: fault.code, message: fault.message };
+      return `the update may need what no copy gets: ${fault.message}. ${explainIsolation(this.#newAccess)}`;
+    return null;
   }
 
   async #hasHitMemoryLimit(): Promise<boolean> {

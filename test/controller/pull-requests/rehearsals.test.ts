@@ -239,6 +239,19 @@ it('does not hold the status for an inconclusive result that the gate accepts', 
   await t.untilStatus(head, /^success.*1 stack inconclusive$/);
 });
 
+it('fails the status with `when-possible` if only the update fails on a copy that lacks data', async () => {
+  const t = await setUp({ files: { 'shop/stack.yaml': `${HEAD}kind: Stack\nsafeUpdates: false\n` } });
+  const volumes = `["data:/data", "${import.meta.dirname}:/logs"]`;
+  t.push(compose('shop', 1, '', volumes));
+  await t.sim.apply();
+  t.push({ 'shop/stack.yaml': `${HEAD}kind: Stack\nsafeUpdates: when-possible\n` });
+  t.sim.world.engine.behaviours.set('windlass-test/busybox:2', { kind: 'exit', code: 1 });
+  const head = t.open(compose('shop', 2, '', volumes));
+  await t.start();
+  await t.untilStatus(head, /^failure.*1 stack failed$/);
+  expect(t.listRuns()).toMatchObject([{ outcome: 'inconclusive' }]);
+});
+
 it.each([
   ['passed', 'TAG=2\nMODE=a\n', ''],
   ['not rehearsed', 'TAG=2\nMODE=b\n', ''],

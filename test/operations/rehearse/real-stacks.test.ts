@@ -112,7 +112,9 @@ describe('the copy', () => {
   it.each([
     ['the socket', { image, volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, {}],
     ['a VPN', VPN, { network_mode: 'service:side', depends_on: ['side'] }],
-    ['the Internet', { image, depends_on: ['app'] }, {}],
+    ['the Internet', { image }, {}],
+    ['the socket and the app', { image, depends_on: ['app'], volumes: ['/var/run/docker.sock:/docker.sock'] }, {}],
+    ['/proc and the app', { image, depends_on: ['app'], volumes: ['/proc:/host/proc:ro'] }, {}],
   ])('reaches both verdicts without a sidecar that needs %s', async (_what, side, app) => {
     const t = await deployShop({ app, services: { side } });
     await t.backUp();
@@ -120,6 +122,14 @@ describe('the copy', () => {
     const notExercised = expect.arrayContaining([expect.stringContaining('service side is left out')]);
     expect(await t.rehearse()).toMatchObject({ outcome: 'passed', notExercised });
     expect(await t.rehearse({ app: { ...app, ...CRASH } })).toMatchObject({ outcome: 'failed' });
+  });
+
+  it('can fail but not pass without a client of the updated service', async () => {
+    const t = await deployShop({ services: { web: { image, depends_on: ['app'] } } });
+    await t.backUp();
+    t.breakService('shop-drill/web');
+    expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
+    expect(await t.rehearse({ app: CRASH })).toMatchObject({ outcome: 'failed' });
   });
 
   it.each([
@@ -238,6 +248,33 @@ describe('data that is not in the archive', () => {
     const update = { ...grown, version: 3, settings: { safeUpdates: true } };
     expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
     expect(await t.apply(update)).toBeNull();
+  });
+
+  it('is backed up by the gate if its volume was empty at the last backup', async () => {
+    const t = await deployShop({ mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } });
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+    t.world.data.set('shop_more', 'uploads');
+    expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_NO_DATA' });
+    const gated = { settings: { safeUpdates: true } };
+    const early = await t.rehearse(gated);
+    expect(early.outcome).toBe('passed');
+    expect(early.notExercised.join()).toContain('more was empty');
+    expect(await t.apply(gated)).toBeNull();
+    const [{ rehearsal }] = t.listRuns('rehearsal');
+    expect(rehearsal.outcome).toBe('passed');
+    expect(rehearsal.archive).not.toBe(early.archive);
+  });
+
+  it('does not let `when-possible` deploy an update that failed where the old version worked', async () => {
+    const t = await deployShop({
+      mounts: [`${createHostFolder('log')}:/logs`],
+      settings: { safeUpdates: 'when-possible' },
+    });
+    const { id } = t.world.sim.world.container('shop-app-1');
+    expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
+    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'inconclusive' }]);
+    expect(t.world.sim.world.container('shop-app-1').id).toBe(id);
   });
 
   it('lets `when-possible` go on after a backup, which no message then offers', async () => {

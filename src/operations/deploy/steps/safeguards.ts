@@ -2,7 +2,7 @@
 import { Fault } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
 import { isOutageCode } from '../../../core/status/fault-reason.ts';
-import { isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
+import { hasUpdateFailed, isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { findDueSafeguards } from '../../hooks/due-phases.ts';
@@ -40,7 +40,7 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
         reusesFailure: run.getNewest !== undefined,
       });
       const fault = judge(result);
-      const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && result.outcome === 'inconclusive');
+      const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
       if (fault && !goesOn) throw fault;
       const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
       ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
@@ -51,11 +51,13 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
 
 /** Returns the error that keeps the update from the live stack, or null. */
 function judge(result: Rehearsal): Fault | null {
-  const { outcome, code, log, stack } = result;
+  const { code, log, stack } = result;
   if (isClear(result)) return null;
   const data = { stack, log };
-  if (outcome === 'failed')
-    return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal(result)}`, { data });
+  if (hasUpdateFailed(result))
+    return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal({ ...result, outcome: 'failed' })}`, {
+      data,
+    });
   const message = `the update cannot be rehearsed: ${result.message}`;
   return new Fault(isOutageCode(code as Fault['code']) ? (code as Fault['code']) : 'REHEARSAL_INCONCLUSIVE', message, {
     data,

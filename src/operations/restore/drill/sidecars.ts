@@ -11,6 +11,9 @@ import type { OperationContext } from '../../context.ts';
 import { buildAppliedRecord } from '../../deploy/steps/record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
+/** What exporters read. An application mounts other paths of the host, such as its media or the time zone. */
+const EXPORTED_PATHS = /^\/(?:$|(?:proc|sys|dev|run|var\/(?:run|log|lib\/docker))(?:\/|$))/;
+
 export interface CopyPurpose {
   /** The services that the copy exists for, such as those that an update changes. */
   readonly subjects: readonly string[];
@@ -20,6 +23,8 @@ export interface CopyPurpose {
     readonly project: ComposeProject;
     /** The services that work in the live stack. */
     readonly working: readonly string[];
+    /** Called for a service that depends on a subject, and is left out although it lost no access to the host. */
+    onClientLeftOut(service: string): void;
   };
 }
 
@@ -59,9 +64,12 @@ export async function startCopy(ctx: OperationContext, first: EvaluatedStack, st
     const down = evaluated.health.problems.flatMap(({ service, code }) =>
       code !== 'SETTLE_TIMEOUT' && runtime.assessService(evaluated, service) === 'down' ? service : [],
     );
-    const sidecars = (await listSidecars(evaluated, start)).map(({ name }) => name);
-    const culprit = [String(fault.data['service']), ...down].find((name) => sidecars.includes(name));
-    if (!culprit || !(await leaveOut([culprit]))) return { evaluated, fault };
+    const sidecars = await listSidecars(evaluated, start);
+    const [culprit] = [String(fault.data['service']), ...down].flatMap((one) =>
+      sidecars.filter(({ name }) => name === one),
+    );
+    if (!culprit || !(await leaveOut([culprit.name]))) return { evaluated, fault };
+    if (culprit.isClient) start.purpose.update?.onClientLeftOut(culprit.name);
   }
 }
 
@@ -77,7 +85,7 @@ const listWords = (value: unknown): readonly string[] =>
 async function listSidecars(
   { stack, resolved }: EvaluatedStack,
   { manifest, purpose: { subjects, update } }: CopyStart,
-): Promise<readonly { readonly name: string; readonly isUseless: boolean }[]> {
+): Promise<readonly { readonly name: string; readonly isUseless: boolean; readonly isClient?: boolean }[]> {
   const project = await resolved.project();
   const next = update?.project ?? project;
   const services = [project, next].flatMap((version) => Object.entries(version.services));
@@ -94,16 +102,18 @@ async function listSidecars(
     if (required.has(name)) return [];
     const lost = resolved.desired.sandbox?.lostAccess?.[name] ?? [];
     const needsHost = lost.some((kind) => kind !== 'path');
+    const usesSubject = withDependencies(next, [name]).some((one) => subjects.includes(one));
     if (hasArchivedData(manifest, project, name)) {
       const isGateway = services.some(([, { network_mode: mode }]) => mode === `service:${name}`);
-      const isRelated = awaited.includes(name) || withDependencies(next, [name]).some((one) => subjects.includes(one));
+      const isRelated = awaited.includes(name) || usesSubject;
       return needsHost && (isGateway || !isRelated) ? { name, isUseless: false } : [];
     }
     const isLeaf = services.every(([, { depends_on: others = {} }]) => !Object.hasOwn(others, name));
     // A service that works in the live stack and fails here lacks something, as a tunnel lacks the Internet.
     const needsOutside = isLeaf && (update ? update.working.includes(name) : lost.length > 0);
     const isUseless = update !== undefined && isLeaf && lost.includes('socket');
-    return needsHost || needsOutside ? { name, isUseless } : [];
+    const watchesHost = listMounts(next, name).some(({ source }) => EXPORTED_PATHS.test(source));
+    return needsHost || needsOutside ? { name, isUseless, isClient: usesSubject && !needsHost && !watchesHost } : [];
   });
 }
 
