@@ -151,6 +151,8 @@ it('heals and backs up a copy without the archive that it came from', async () =
   writeFileSync(config, JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', archives }));
   renameSync(store, away);
   onTestFinished(() => renameSync(away, store));
+  // Later commands would otherwise follow the settings of this pass.
+  onTestFinished(() => rmSync(join(fleet.state, 'settings.json'), { force: true }));
   docker('rm', '--force', `${copy}-web-1`);
   await runCli('run', '--once', '--config', config);
   expect(readValues(copy)).toBe(ARCHIVED);
