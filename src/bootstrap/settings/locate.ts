@@ -58,8 +58,13 @@ export async function locateSettings(flags: Flags, user: SettingsUser = 'command
   const own = await readSettingsFile(textFlag(flags, 'config'));
   const stateDir = chooseStateDir(own);
   if (own !== null) {
-    const record = user === 'command' ? tryReadRecord(stateDir) : null;
-    return applyFile(record?.settingsPath === own.path ? { ...own, workDir: record.workDir } : own, stateDir);
+    // A relative `state` usually starts from the file's own folder.
+    const candidates = user === 'command' ? [stateDir, chooseStateDir({ ...own, workDir: dirname(own.path) })] : [];
+    for (const candidate of new Set(candidates)) {
+      const record = tryReadRecord(candidate);
+      if (record?.settingsPath === own.path) return applyFile({ ...own, workDir: record.workDir }, candidate);
+    }
+    return applyFile(own, stateDir);
   }
   const none = { file: null, config: null, stateDir };
   if (user === 'clone') return none;

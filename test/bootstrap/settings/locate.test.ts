@@ -57,6 +57,14 @@ it('resolves paths as the controller did, also if its file is named', async () =
     });
 });
 
+it('finds a relative state directory beside the named file', async () => {
+  config = join(folder, 'work/windlass.yaml');
+  writeSettings('state: ../state');
+  await startController();
+  process.chdir(folder);
+  expect((await loadSettings({ config })).stateDir).toBe(state);
+});
+
 it('prefers flags and a local file', async () => {
   await startController();
   expect((await loadSettings({ state, source: 'other' })).source?.url).toBe(join(folder, 'elsewhere/other'));
