@@ -18,7 +18,11 @@ export interface FoundInstallation {
 }
 
 /** How the checkout's HEAD relates to the branch that the controller will follow. */
-export type CheckoutPosition = 'level' | 'ahead' | 'behind' | 'diverged';
+export interface CheckoutPosition {
+  readonly position: 'level' | 'ahead' | 'behind' | 'diverged';
+  /** The ID and subject of each commit by which it is ahead. */
+  readonly unpushed?: readonly string[];
+}
 
 export interface ServicePlan {
   readonly path: string;

@@ -1,4 +1,5 @@
 // Tests the answers of `windlass setup` with the controller's own adapters, before anything is written.
+
 import { mkdtemp, rm, rmdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -8,11 +9,13 @@ import { pathExists } from '../../adapters/files/disk-calls.ts';
 import { getErrnoCode } from '../../adapters/files/errno.ts';
 import { readSmallFile } from '../../adapters/files/small-file.ts';
 import { assertDurable, findExistingParent } from '../../adapters/files/volatile-paths.ts';
+import { openCloneGit } from '../../adapters/git/clone/run-git.ts';
 import { sendNotification } from '../../adapters/notify/send.ts';
 import { redactor } from '../../adapters/process/redact.ts';
+import { run } from '../../adapters/process/run.ts';
 import { encryptWithAge } from '../../adapters/vault/age.ts';
 import { openAgeIdentity } from '../../adapters/vault/identity.ts';
-import type { FoundInstallation, SetupHost } from '../../app/setup/setup-host.ts';
+import type { CheckoutPosition, FoundInstallation, SetupHost } from '../../app/setup/setup-host.ts';
 import { createTestMessage } from '../../app/system/test-receivers.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { redirectPaths } from '../../core/self-backup/relocate.ts';
@@ -54,7 +57,7 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
 
   return {
     testSource: (draft, head) =>
-      withStaged(draft, async ({ sources: [declared] = [] }, scratch) => {
+      withStaged(draft, async ({ sources: [declared] = [] }, scratch): Promise<CheckoutPosition> => {
         const spec = resolveSource('main', declared?.url ?? '', declared?.ref, false);
         const access = { knownHostsFile: join(stateDir, 'git/known_hosts'), ...parseAccess(declared).access };
         const { source, close } = openConfiguredSource(
@@ -64,11 +67,13 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
           null,
         );
         try {
-          if (head === null) return await source.fetch().then(() => 'level' as const);
+          if (head === null || clone === null) return await source.fetch().then(() => ({ position: 'level' }));
           const tip = await source.fetch().catch(ignoreCodes('GIT_REF_MISSING'));
-          if (tip === head) return 'level';
-          if (tip === null || (await clone?.descends(head, tip))) return 'ahead';
-          return (await source.descends(tip, head).catch(ignoreCodes('GIT_OBJECT_MISSING'))) ? 'behind' : 'diverged';
+          if (tip === head) return { position: 'level' };
+          if (tip === null || (await clone.descends(head, tip)))
+            return { position: 'ahead', unpushed: await listCommits(clone, tip === null ? head : `${tip}..${head}`) };
+          const isBehind = await source.descends(tip, head).catch(ignoreCodes('GIT_OBJECT_MISSING'));
+          return { position: isBehind ? 'behind' : 'diverged' };
         } finally {
           await close();
         }
@@ -108,4 +113,9 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
       if (recipients.length > 0) await encryptWithAge(recipients, '');
     },
   };
+}
+
+async function listCommits({ folder }: Clone, range: string): Promise<readonly string[]> {
+  const { stdout } = await openCloneGit({ folder, run, env: process.env }).run(['rev-list', '--oneline', range, '--']);
+  return stdout.trimEnd().split('\n');
 }

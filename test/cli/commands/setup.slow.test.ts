@@ -109,7 +109,7 @@ it('keeps existing settings, takes the token out of the URL, and continues after
   inRemote('config', 'http.receivepack', 'false');
   expect((await setUp()).err).toContain('SETUP_FAILED');
   inRemote('config', 'http.receivepack', 'true');
-  expect((await setUp()).code).toBe(0);
+  expect(await setUp()).toMatchObject({ code: 0, out: expect.stringContaining('Write notes') });
   expect(inRemote('rev-parse', 'main')).toBe(people.git('rev-parse', 'HEAD'));
   expect(read('etc/windlass.yaml')).toContain(own);
   expect(readSettings().sources).toMatchObject([{ url: `${server.url}/remote.git`, username: 'anna' }]);

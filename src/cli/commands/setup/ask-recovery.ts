@@ -65,7 +65,7 @@ async function askStore(interview: Interview, address: string): Promise<ArchiveS
 
 /** Returns null if no kit is to be written. */
 export async function askKit(
-  { host, answers, env }: Interview,
+  { host, answers, env, warn }: Interview,
   isCurrent: boolean,
   isDryRun: boolean,
 ): Promise<KitAnswer | null> {
@@ -78,7 +78,13 @@ export async function askKit(
   const path = answers.resolve(named);
   const recipients = readRecipients({ recipient: answers.list('recipient') });
   const hasFile = recipients.length === 0 && answers.flag('passphrase-file') !== undefined;
-  if (isCurrent && path === kitPath) return null;
+  if (isCurrent && path === kitPath) {
+    if (hasFile || recipients.length > 0)
+      warn(
+        'the kit is up to date and keeps its earlier passphrase or key; to change that, run `windlass recovery-kit FILE`',
+      );
+    return null;
+  }
   await host.testKit(path, recipients);
   if (recipients.length > 0 || isDryRun) return { path, recipients, passphrase: '' };
   const given = hasFile ? undefined : env['WINDLASS_KIT_PASSPHRASE'];

@@ -7,9 +7,8 @@ import { NONE } from './answers.ts';
 import { addKnownHosts, type Interview } from './interview.ts';
 
 /** The deployed branch, which the checkout has checked out. */
-export interface Branch {
+export interface Branch extends CheckoutPosition {
   readonly ref: string;
-  readonly position: CheckoutPosition;
   /** Where to push. Null if the controller reads the checkout itself. */
   readonly remote: string | null;
 }
@@ -59,7 +58,7 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   if (source.kind === 'http') await addLogin(interview, isNew ? source.login : undefined);
   if (source.kind === 'ssh') await addSshAccess(interview, declared === undefined);
   const test = () => host.testSource(draft, branch && (head?.commit ?? null));
-  const position = await test().catch(async (error: unknown) => {
+  const compared = await test().catch(async (error: unknown) => {
     const needsToken = source.kind === 'http' && draft.config.sources?.[0]?.passwordFile === undefined;
     if (!needsToken || !(error instanceof Fault && error.code === 'GIT_AUTH')) throw error;
     await addToken(interview);
@@ -67,14 +66,14 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
     if (username) draft.replace(['sources', 0, 'username'], username);
     return await test();
   });
-  if (position === 'diverged')
+  if (compared.position === 'diverged')
     throw new UsageError(
       `this checkout and ${source.url} have different commits\n  help     run \`git pull --no-rebase\` first`,
     );
   interview.pass('source', `${source.url} can be read`);
   const isOfRemote = remote && (declared ? !named : remote.url === url);
   const target = source.url === clone?.folder ? null : isOfRemote ? remote.name : source.url;
-  return branch ? { ref: branch, position, remote: target } : null;
+  return branch ? { ...compared, ref: branch, remote: target } : null;
 }
 
 /** Without the files of `init`, the controller would also deploy the projects that those leave out. */

@@ -15,6 +15,7 @@ export interface Interview {
   readonly draft: Draft;
   /** Reports a test that has passed. */
   pass(subject: string, result: string): void;
+  warn(message: string): void;
 }
 
 /** Copies the host keys that the user has already verified, unless an earlier run has. Returns the copy's path. */

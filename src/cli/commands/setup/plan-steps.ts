@@ -1,6 +1,8 @@
 // Turns the answers of `windlass setup` into the steps that it shows and then runs. Each is planned from what the host
 // has, so a later run continues after a failure.
+
 import type { ControllerCondition, ServicePlan } from '../../../app/setup/setup-host.ts';
+import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Variables } from '../../../core/self-backup/contents.ts';
 import { ENVIRONMENT_FILE } from '../../../core/self-backup/variables.ts';
@@ -8,6 +10,8 @@ import { type ApproverKey, isPolicyOf, readCommittedAnchor } from './ask-approve
 import type { KitAnswer } from './ask-recovery.ts';
 import type { Branch } from './ask-source.ts';
 import type { Interview } from './interview.ts';
+
+const MAX_COMMITS_SHOWN = 10;
 
 export interface Step {
   readonly lines: readonly string[];
@@ -69,8 +73,13 @@ function planPolicy({ host, draft, clone, keys, branch }: SetupPlan): Step | nul
 
 function planPush({ host, draft, keys, branch }: SetupPlan): Step | null {
   if (!branch?.remote || (branch.position !== 'ahead' && keys.length === 0)) return null;
-  const { ref, remote } = branch;
-  return { lines: [`push ${ref.replace('refs/heads/', '')} to ${remote}`], run: () => host.push(draft, remote, ref) };
+  const { ref, remote, unpushed = [] } = branch;
+  const commits = unpushed.slice(0, MAX_COMMITS_SHOWN).map((commit) => `  ${oneLine(commit)}`);
+  if (unpushed.length > commits.length) commits.push(`  and ${unpushed.length - commits.length} more`);
+  return {
+    lines: [`push ${ref.replace('refs/heads/', '')} to ${remote}`, ...commits],
+    run: () => host.push(draft, remote, ref),
+  };
 }
 
 /** A controller would take the running projects over without showing its plan. */

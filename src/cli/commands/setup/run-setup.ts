@@ -27,7 +27,8 @@ export async function runSetup(context: CommandContext, questions: readonly stri
     const draft = new Draft(host.found.settingsPath, host.found.text);
     const pass = (subject: string, result: string): void =>
       io.log(`${io.stderrPainter.paint('green', 'ok  ')} ${subject.padEnd(10)} ${result}`);
-    const { plan, files, variables } = await askAll(context, { host, answers, clone, env, draft, pass });
+    const warn = (message: string): void => io.log(`warning: ${message}`);
+    const { plan, files, variables } = await askAll(context, { host, answers, clone, env, draft, pass, warn });
     answers.assertUsed(questions);
 
     const steps = planSteps(plan);
@@ -48,7 +49,7 @@ export async function runSetup(context: CommandContext, questions: readonly stri
   }
 }
 
-async function askAll({ io, flags, runCommand }: CommandContext, start: Interview) {
+async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   const { host, answers } = start;
   const { settingsPath, stateDir } = host.found;
   const service = flags['no-service'] ? null : await host.planService();
@@ -57,7 +58,7 @@ async function askAll({ io, flags, runCommand }: CommandContext, start: Intervie
     throw new UsageError(
       `a controller is running on ${stateDir}, but not as the service\n  help     stop it, or pass --no-service`,
     );
-  if (service?.isKept) io.log(`warning: ${service.path} has lines of its own, and stays as it is`);
+  if (service?.isKept) start.warn(`${service.path} has lines of its own, and stays as it is`);
 
   let interview = start;
   const ask = <T>(question: (attempt: Interview) => Promise<T>): Promise<T> =>
