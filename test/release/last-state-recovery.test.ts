@@ -98,7 +98,7 @@ ${anchor.out}
   people.git('push', '-q', 'origin', 'main');
   await onHost(`printf current-value | windlass vault set PAYMENT_KEY --scope stack/${news}`);
   await onHost(`windlass resume ${news} && windlass run --once`);
-  await shell.follow(readGuide('Prepare').slice(0, 1), settingsDir);
+  await onHost(readGuide('Prepare')[0]!.command);
 
   await shop.remove();
   rmSync(disk, { recursive: true });
@@ -108,14 +108,12 @@ ${anchor.out}
   expect(steps).toHaveLength(4);
   const [bootstrap, request, start, check] = steps;
   const report = await shell.succeed(bootstrap!.command, people.folder);
-  shell.compare(readGuide('If something changed after the last backup')[0]!.shown, report);
   shell.compare(request!.shown, await inClone(`${/^ {2}(windlass request recover .*)$/m.exec(report)?.[1]} --yes`));
   await shell.follow([start!], settingsDir);
   const table = await onHost(check!.command);
 
   for (const stack of [shop.name, news])
     expect(table, shell.transcript).toMatch(new RegExp(`^${stack} +True +Succeeded`, 'm'));
-  expect(table).toMatch(new RegExp(`^${wiki} .*Held`, 'm'));
   expect(docker('exec', shop.databaseContainer, 'psql', '-qtAU', 'shop', '-c', 'select count(*) from orders')).toBe(
     `${ORDERS}`,
   );
@@ -127,4 +125,6 @@ ${anchor.out}
   expect(docker('ps', '--all', '--quiet', '--filter', `name=${blog}`)).toBe('');
   expect(shell.transcript).not.toMatch(/revoked-value|current-value/);
   await onHost(`windlass backups drill ${shop.name}`);
+  expect(table).toMatch(new RegExp(`^${wiki} .*Held`, 'm'));
+  shell.compare(readGuide('If something changed after the last backup')[0]!.shown, report);
 });
