@@ -65,7 +65,7 @@ async function digestData(place: DataPlace, except: readonly string[], signal: A
   const listing = new TarListing({
     fingerprint: true,
     onDigest({ type, mode, uid, gid, linkTarget }, name, digest) {
-      if (name === '.' || except.some((path) => isWithin(name, path))) return;
+      if ((name === '.' && source.kind === 'file') || except.some((path) => isWithin(name, path))) return;
       const facts = [source.kind === 'file' ? '' : name, type, mode, uid, gid, linkTarget, digest];
       sum += BigInt(`0x${createHash('sha256').update(JSON.stringify(facts)).digest('hex')}`);
     },

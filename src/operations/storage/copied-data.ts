@@ -29,6 +29,8 @@ export interface Confirmation {
 
 export interface CopyReview {
   readonly copied: readonly DataFinding[];
+  /** Those of `copied` that a plan had no time to compare. */
+  readonly unchecked: readonly DataFinding[];
   /** Says why the confirmation of a copy failed. */
   readonly doubts: readonly string[];
 }
@@ -47,12 +49,14 @@ export async function reviewCopies(
   confirmation?: Confirmation,
 ): Promise<CopyReview> {
   const [copied, doubts, equal]: [DataFinding[], string[], Candidate[]] = [[], [], []];
+  const unchecked: DataFinding[] = [];
   const candidates = await listCandidates(deps, evaluated, findings);
   // Each is read twice, and the deploy needs some of its time for the containers.
   const limitMs =
     (confirmation ? (evaluated.stack.timeoutMs ?? deps.settings.timeoutMs) / 3 : PLAN_LIMIT_MS) / candidates.length;
-  async function isCopy({ finding: { except }, from, to }: Candidate): Promise<boolean> {
-    const result = await compareFiles(from, to, { except, limitMs, signal: confirmation?.signal });
+  async function isCopy({ finding, from, to }: Candidate): Promise<boolean> {
+    const result = await compareFiles(from, to, { except: finding.except, limitMs, signal: confirmation?.signal });
+    if (result === 'too-large' && !confirmation) unchecked.push(finding);
     if (result !== 'too-large' || !confirmation) return result !== 'different';
     doubts.push(`${formatLocation(to.location)} is too large to compare within the stack's \`timeout\``);
     return false;
@@ -68,7 +72,7 @@ export async function reviewCopies(
       for (const service of services) writers.add(service);
     }
   }
-  if (!confirmation?.stopServices || equal.length === 0) return { copied, doubts };
+  if (!confirmation?.stopServices || equal.length === 0) return { copied, unchecked, doubts };
   confirmation.note(`stopping ${[...writers].join(', ')} to compare the data with its copy`);
   await confirmation.stopServices([...writers]);
   for (const candidate of equal)
@@ -78,7 +82,7 @@ export async function reviewCopies(
       doubts.push(
         `${formatLocation(candidate.to.location)} was no longer equal to the data once its writer had stopped`,
       );
-  return { copied, doubts };
+  return { copied, unchecked, doubts };
 }
 
 async function listCandidates(

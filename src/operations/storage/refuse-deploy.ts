@@ -31,7 +31,7 @@ export async function checkDeploy(
   confirmation?: Confirmation,
 ): Promise<DeployVerdict> {
   const { uses, findings } = await reviewDeploy(deps, evaluated);
-  const { copied, doubts } = await reviewCopies(deps, evaluated, findings, confirmation);
+  const { copied, unchecked, doubts } = await reviewCopies(deps, evaluated, findings, confirmation);
   const review = { uses, findings: findings.filter((finding) => !copied.includes(finding)) };
   const leftBehind = review.findings
     .filter(({ contents }) => holdsData(contents))
@@ -44,7 +44,17 @@ export async function checkDeploy(
           data: { ...refusal.data, isCopyRefused: true },
         })
       : refusal;
-  return { ...review, leftBehind, copied: copied.map(({ use }) => use.location), fault };
+  const remark = (data: LeftBehind, remarks: readonly string[]): LeftBehind => ({
+    ...data,
+    message: deps.redact([data.message, ...remarks].join('; ')),
+  });
+  const named = [
+    ...leftBehind.map((data) => remark(data, doubts)),
+    ...unchecked.map((finding) =>
+      remark(toLeftBehind(deps, evaluated, finding), ['only the deploy can tell whether that is a complete copy']),
+    ),
+  ];
+  return { ...review, leftBehind: named, copied: copied.map(({ use }) => use.location), fault };
 }
 
 async function findRefusal(

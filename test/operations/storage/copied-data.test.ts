@@ -90,6 +90,7 @@ it('names the data that changed at the stop if the stack only warns', async () =
 it.each([
   ['other content', (to: string) => writeFileSync(join(to, 'content'), '41')],
   ['a further file', (to: string) => writeFileSync(join(to, 'other'), '')],
+  ['another mode of its folder', (to: string) => chmodSync(to, 0o711)],
   ['another mode', (to: string) => chmodSync(join(to, 'content'), 0o400)],
 ])('stops nothing for a copy with %s', async (_name, change) => {
   const { sim, apply, to } = await copyData('shop', 'db', 'refuse');

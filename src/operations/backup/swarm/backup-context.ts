@@ -2,6 +2,7 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import { isNetworkFileSystem } from '../../../core/storage/location.ts';
 import { getHostname, listConstraints } from '../../../core/swarm/constraints.ts';
 import {
   classifyVolume,
@@ -76,7 +77,7 @@ export async function openSwarmBackup(
     ctx: ctx.withPorts({ payloads: { ...routed, inspectVolume }, hostFiles }),
     async checkSources(sources, isSafety, note) {
       for (const name of sources.map(getRouteName)) {
-        const { swarmNode, isShared } = requireLocation(located, name);
+        const { swarmNode, isShared, holder } = requireLocation(located, name);
         const hostname = getHostname(swarmNode);
         const { copies } = await inspectCopies(located.engines, name, signal);
         if (copies.get(swarmNode.ID) === 'missing')
@@ -84,8 +85,8 @@ export async function openSwarmBackup(
         note(`${describeData(name)} is on Swarm node ${hostname}`);
         const others = located.swarm.nodes.filter((node) => node !== swarmNode && copies.get(node.ID) === 'filled');
         if (isShared || others.length === 0) continue;
-        // The nodes may all mount one share there.
-        if (isHostPath(name) && copies.get(swarmNode.ID) !== 'empty') continue;
+        const disk = isHostPath(name) ? await holder.deps.payloads?.findDisk({ folder: name }, signal) : null;
+        if (isNetworkFileSystem(disk?.fileSystem?.replace(/^fuse\./, '') ?? '')) continue;
         const found = `${describeData(name)} also holds data on ${formatNodes(others)}`;
         if (isSafety || copies.get(swarmNode.ID) !== 'empty') note(`warning: ${found}, which is not backed up`);
         else
