@@ -186,21 +186,13 @@ function buildCreateRequest(image: string, binds: readonly HelperBind[], owner: 
   return {
     Image: image,
     // `cat` ends with the connection. The pause after it lets a running write finish.
+    // `timeout` must not be process 1, where that of GNU coreutils 9.10 exits at once.
     Entrypoint: [
-      'timeout',
-      MAX_LIFETIME,
-      'find',
-      '/',
-      '-maxdepth',
-      '0',
-      '-exec',
-      'cat',
-      ';',
-      '-exec',
-      'sleep',
-      isReadOnly ? '0' : LINGER,
-      ';',
+      ...['find', '/', '-maxdepth', '0', '-exec', 'timeout', MAX_LIFETIME, 'cat', ';'],
+      ...['-exec', 'sleep', isReadOnly ? '0' : LINGER, ';'],
     ],
+    // Process 1 ignores SIGTERM, which would delay the engine's shutdown.
+    StopSignal: 'SIGKILL',
     Cmd: [],
     Env: ['LC_ALL=C'],
     User: '0:0',
