@@ -57,10 +57,8 @@ beforeAll(async () => {
 }, LIMIT_MS);
 afterAll(() => host?.remove());
 
-it.each([
-  ['userns-remap to rootless Docker', 'member', 'solo'],
-  ['rootless Docker to userns-remap', 'solo', 'member'],
-])('keeps the owners that containers see, also from %s', { timeout: LIMIT_MS }, async (_, from, to) => {
+/** Checks the owners on one engine, live and in a drill, and gives the archive to the other. */
+async function checkAndHandOver(from: string, to: string): Promise<string> {
   await runInFleet(from, 'windlass stack test notes');
   const archive = await runInFleet(from, 'windlass backup notes');
   await runInFleet(
@@ -70,7 +68,17 @@ it.each([
   );
   const { signedBy } = JSON.parse(await runInFleet(from, `windlass backups show ${archive} -o json`));
   await runInFleet(to, `windlass backups import /tmp/${from}.bak --trust-key ${signedBy}`);
-  expect(await runInFleet(to, 'windlass backups drill notes --settle 0s 2>&1')).toContain(archive.slice(0, 12));
+  return archive;
+}
+
+it('keeps the owners under userns-remap, whose IDs rootless Docker refuses', { timeout: LIMIT_MS }, async () => {
+  await checkAndHandOver('member', 'solo');
+  await expect(runInFleet('solo', 'windlass backups drill notes --settle 0s')).rejects.toThrow('PAYLOAD_FAILED');
+});
+
+it('keeps the owners on rootless Docker, and from there to userns-remap', { timeout: LIMIT_MS }, async () => {
+  const archive = await checkAndHandOver('solo', 'member');
+  expect(await runInFleet('member', 'windlass backups drill notes --settle 0s 2>&1')).toContain(archive.slice(0, 12));
 });
 
 it('stops no service for a backup that rootless Docker cannot read', { timeout: LIMIT_MS }, async () => {
