@@ -9,6 +9,7 @@ import { findLastChange } from '../../operations/source/last-change.ts';
 
 /** How far back an abbreviated ID is searched. */
 const MAX_SEARCHED_COMMITS = 200;
+const ASK_AGAIN_MS = 10_000;
 
 /** `same`: the awaited commit, or a later one that left the stack alone. `replaced`: a later one that changed it. */
 export type Relation = 'same' | 'replaced' | 'unknown';
@@ -16,7 +17,7 @@ export type Relation = 'same' | 'replaced' | 'unknown';
 export class AwaitedRevision {
   readonly #ctx: OperationContext;
   readonly #prefix: string;
-  readonly #answers = new Map<string, Promise<unknown>>();
+  readonly #answers = new Map<string, { readonly answer: unknown; readonly untilMs: number }>();
 
   constructor(ctx: OperationContext, prefix: string) {
     this.#ctx = ctx;
@@ -28,7 +29,7 @@ export class AwaitedRevision {
     const awaited = await this.#findIn(commit);
     const change =
       awaited &&
-      (await this.#askOnce(`compare ${stack} ${commit}`, () => this.#ctx.versions.compare(stack, awaited, commit)));
+      (await this.#askCached(`compare ${stack} ${commit}`, () => this.#ctx.versions.compare(stack, awaited, commit)));
     return change === 'same' ? 'same' : change === 'changed' || change === 'broken' ? 'replaced' : 'unknown';
   }
 
@@ -38,7 +39,7 @@ export class AwaitedRevision {
     const applied = ctx.deps.store.applied(stack);
     if (!applied) return false;
     if ([applied.revision, applied.firstRevision].some((id) => id?.startsWith(this.#prefix))) return true;
-    const change = await this.#askOnce(`change ${stack} ${applied.revision}`, async () =>
+    const change = await this.#askCached(`change ${stack} ${applied.revision}`, async () =>
       findLastChange(ctx, (await readCurrentFleet(ctx))?.fleet, stack, applied.revision),
     );
     return change?.id.startsWith(this.#prefix) ?? false;
@@ -56,7 +57,7 @@ export class AwaitedRevision {
     const accepted = state.source.acceptedCommits.get(source.spec.name);
     if (tip === null || !(await this.#findIn(tip)) || (await this.#findIn(accepted))) return null;
     // The fleet's condition may still describe the tip before this one.
-    return this.#askOnce(`check ${tip}`, () => checkRevision(this.#ctx, tip));
+    return this.#askCached(`check ${tip}`, () => checkRevision(this.#ctx, tip));
   }
 
   /** Returns the full ID of the awaited commit if `tip` is that commit or descends from it. */
@@ -64,7 +65,7 @@ export class AwaitedRevision {
     const { source } = this.#ctx.deps;
     const prefix = this.#prefix;
     if (!tip) return null;
-    return this.#askOnce(`find ${tip}`, async () => {
+    return this.#askCached(`find ${tip}`, async () => {
       if (prefix.length === tip.length) return (await source.descends(tip, prefix)) ? prefix : null;
       const commits = new Set([tip]);
       for (const commit of commits) {
@@ -76,9 +77,14 @@ export class AwaitedRevision {
     });
   }
 
-  /** A wait asks ten times a second. If git cannot answer, the result is null, which decides nothing. */
-  #askOnce<Answer>(key: string, ask: () => Promise<Answer>): Promise<Answer | null> {
-    if (!this.#answers.has(key)) this.#answers.set(key, ask().catch(ignoreFault));
-    return this.#answers.get(key) as Promise<Answer | null>;
+  /** A wait asks ten times a second. A failure gives null, which decides nothing and is remembered only briefly. */
+  async #askCached<Answer>(key: string, ask: () => Promise<Answer>): Promise<Answer | null> {
+    const { clock } = this.#ctx.deps;
+    const known = this.#answers.get(key);
+    if (known && clock.nowMs() < known.untilMs) return known.answer as Answer | null;
+    const answer = await ask().catch(ignoreFault);
+    const mayChange = answer === null || answer === 'unknown' || answer === 'broken';
+    this.#answers.set(key, { answer, untilMs: mayChange ? clock.nowMs() + ASK_AGAIN_MS : Number.POSITIVE_INFINITY });
+    return answer;
   }
 }

@@ -33,6 +33,8 @@ export interface WaitResult {
   readonly cause?: string;
 }
 
+const MAX_SEARCHED_RUNS = 20;
+
 const findCondition = (conditions: readonly Condition[], wanted: ConditionType): Condition | undefined =>
   conditions.find(({ type }) => type === wanted);
 
@@ -81,11 +83,13 @@ export class WaitJudge {
     }
     if (condition?.status === 'True' && !awaitsImage && (await this.#isAtRevision(stack, condition)))
       return { stack, outcome: 'met', condition };
+    const past = failFast && condition && (await this.#findPastSuccess(stack, condition));
+    if (past) return { stack, outcome: 'met', condition: past };
     const cause = failFast ? await this.#findFailure(stack, conditions) : await this.#findStall(stack, conditions);
     return cause === null ? { stack, outcome: 'waiting', condition } : { stack, outcome: 'failed', condition, cause };
   }
 
-  async #relate(stack: string, { revision }: Condition): Promise<Relation> {
+  async #relate(stack: string, { revision }: Pick<Condition, 'revision'>): Promise<Relation> {
     return this.#revision?.relate(stack, revision) ?? 'same';
   }
 
@@ -94,6 +98,17 @@ export class WaitJudge {
     return (
       (condition.type === 'Ready' || condition.type === 'Healthy') && (await this.#revision?.isApplied(stack)) === true
     );
+  }
+
+  /** A release that was deployed has not failed just because the next one came before anyone asked. */
+  async #findPastSuccess(stack: string, ready: Condition): Promise<Condition | null> {
+    if ((await this.#relate(stack, ready)) !== 'replaced') return null;
+    for (const run of listLiveRuns(this.#ctx.deps.store, { stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })) {
+      if (run.operation !== 'deploy' || (await this.#relate(stack, run)) !== 'same') continue;
+      const message = `deployed, and since superseded by commit ${shortenRevision(ready.revision)}`;
+      return { ...ready, status: 'True', reason: 'Succeeded', message, revision: run.revision, sinceMs: run.endedAtMs };
+    }
+    return null;
   }
 
   /** A stall needs the operator. It counts only for a given revision, or it might be an older one. */

@@ -47,7 +47,7 @@ afterEach(async () => {
   sim.dispose();
 });
 
-it('waits for several stacks, and prints their steps', async () => {
+it('waits for several stacks, prints their steps, and still knows a success after the next release', async () => {
   const commit = sim.source.push({ ...release('staging', '2'), ...release('production', '3') });
   await run('reconcile staging');
   const { code, out, err } = await run(`wait staging production --revision ${commit} --fail-fast`);
@@ -55,6 +55,10 @@ it('waits for several stacks, and prints their steps', async () => {
   expect(out).toBe('staging: Ready Succeeded\nproduction: Ready Succeeded\n');
   expect(err).toContain(`production: pulling ${APP}:3`);
   expect((await run('wait staging production')).err).toBe('');
+
+  sim.source.push(release('staging', 'bad'));
+  expect((await run('reconcile staging --wait --fail-fast')).code).toBe(1);
+  expect((await run(`wait staging --revision ${commit} --fail-fast`)).code).toBe(0);
 });
 
 it('ends at the first failure, also for a stack that waits for the failed one and after an unrelated commit', async () => {
