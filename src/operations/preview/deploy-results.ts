@@ -1,6 +1,6 @@
 // Finds out what became of each stack that a merged pull request changed.
 
-import { listSettingChanges } from '../../core/plan/setting-changes.ts';
+import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { filterAffected, isDeclared, listDeclared } from '../../core/preview/changed-stacks.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
@@ -59,6 +59,8 @@ export async function readMergedChange(input: SectionInput, commit: string): Pro
     const isChanged =
       index >= MAX_COMPARED_STACKS ||
       settings.some(({ path }) => GATE_SETTING.test(path)) ||
+      // Jobs and hooks run as they were last deployed, so a hold or a window delays their change too.
+      settings.some(isHookChange) ||
       (await ctx.versions.compare(name, parent, commit)) !== 'same';
     if (isChanged) stacks.push({ name, effect: isDeclared(after, name) ? 'changed' : 'removed' });
     else if (settings.length > 0) stacks.push({ name, effect: 'configured' });

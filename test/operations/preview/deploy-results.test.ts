@@ -39,6 +39,17 @@ it('waits for the deploy and the uninstall, and keeps their result after a later
   expect(await read()).toEqual(['success', 'blog succeeded', 'shop succeeded']);
 });
 
+it('waits for the deploy that puts a changed job into effect', async () => {
+  const job = 'apiVersion: windlass/v1\nkind: Job\nservice: web\ncommand: "true"\nschedule: "0 3 1 1 *"\n';
+  const { read, reconcile } = await merge({
+    'stacks/shop/report.job.yaml': job,
+    'stacks/shop/stack.yaml': stackFile(''),
+  });
+  expect(await read()).toEqual(['pending', 'shop waiting']);
+  await reconcile();
+  expect(await read()).toEqual(['success', 'shop succeeded']);
+});
+
 it.each<[string, Files, (string | undefined)[]]>([
   ['a missing image', { [SHOP]: 'services: { web: { image: missing } }' }, ['failure', 'shop failed']],
   ['an invalid file', { [SHOP]: compose('imag: x') }, ['failure', 'shop failed']],
