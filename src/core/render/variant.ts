@@ -1,6 +1,7 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
 import { type ComposeResource, parseEscapedProject } from '../compose/project.ts';
+import { cleanPath } from '../storage/location.ts';
 import type { OnlyServices } from './only-services.ts';
 import type { PrivateData } from './private-data.ts';
 import {
@@ -179,6 +180,7 @@ function relocateBind(mount: RawValue, sources: ReadonlyMap<string, string>): Ra
   const type = getRawField(mount, 'type');
   const source = getRawField(mount, 'source');
   if (!type || !source || toJs(type) !== 'bind') return mount;
-  const to = sources.get(String(toJs(source)));
+  // Compose keeps the trailing slash of an absolute path.
+  const to = sources.get(cleanPath(String(toJs(source))));
   return to === undefined ? mount : mapField(mount, 'source', () => rawString(to));
 }

@@ -46,6 +46,14 @@ describe('a generation', () => {
     expect(after.volumes.get('data')).not.toBe(before.volumes.get('data'));
   });
 
+  it('moves a folder that is written with a trailing slash', () => {
+    const text = JSON.stringify({
+      services: { db: { volumes: [{ type: 'bind', source: '/tree/db/', target: '/db' }] } },
+    });
+    const { services } = JSON.parse(withGeneration(text, { volumes: {}, folders: { db: 'staged' } }, '/tree'));
+    expect(services.db.volumes[0].source).toBe('/tree/staged');
+  });
+
   it('leaves the text unchanged if it is empty', () => {
     expect(withGeneration(TEXT, { volumes: {}, folders: {} }, '/tree')).toBe(TEXT);
   });
