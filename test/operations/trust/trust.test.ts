@@ -1,4 +1,5 @@
 // Tests request authorisation and execution with real signed commits, a real ledger and a simulated engine.
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -20,8 +21,10 @@ import { checkTrustDocuments } from '../../../src/operations/trust/check-documen
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
 import { listUnmergedRequests } from '../../../src/operations/trust/unmerged-requests.ts';
 import { identifyCommitSigner, verifyDeploy } from '../../../src/operations/trust/verify-deploy.ts';
+import type { FollowedPullRequest } from '../../../src/state/records/pull-request.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
+import { MemoryForge } from '../../sim/memory-forge.ts';
 import { type Fleet, HOUR, open, runCommand } from './signed-fleet.ts';
 
 describe('a finished request', () => {
@@ -769,6 +772,19 @@ it('shows the signers of a request that is not merged, and records nothing about
     { isUnmerged: true, evaluation: { approvals: [{ principal: 'bert' }], missing: 1 }, said: [{ reason: 'agreed' }] },
   ]);
   expect(fleet.states()).toEqual({});
+});
+
+it('lists a request that waits in an open pull request', async () => {
+  const fleet = await open();
+  const main = fleet.git('rev-parse', 'HEAD');
+  fleet.tag(fleet.message('request', fleet.request('open')), 'anna');
+  fleet.git('reset', '-q', '--hard', main);
+  const deps = { ...fleet.ctx.deps, forge: new MemoryForge() };
+  const summary = { id: 'open', state: 'awaitingApprovals', requester: 'anna' };
+  const record = { number: 7, merge: null, requests: [{ summary }] } as unknown as FollowedPullRequest;
+  deps.state.source.pullRequests.put(`${deps.forge.repository}:main:7`, record);
+  const { out } = await runCommand(deps, 'requests', '-o', 'json');
+  expect(JSON.parse(out)).toMatchObject([{ id: 'open', isUnmerged: true, pullRequest: 7 }]);
 });
 
 describe('a deploy that needs signatures', () => {
