@@ -61,6 +61,9 @@ export class PackedObjects {
   #open(objectsDir: string): { fs: import('isomorphic-git').PromiseFsClient; gitdir: string; cache: object } | null {
     const packDir = join(objectsDir, 'pack');
     const names = new Set(listDirectory(packDir));
+    // Each fetch adds a pack, which holds far more memory than it is charged. The caller starts over with an empty cache.
+    for (const path of this.#indexes.keys())
+      if (path.startsWith(packDir) && !names.has(basename(path))) throw new Error('a cached pack was removed');
     // While git adds or removes a pack, one of its two files can be missing.
     const indexes = [...names].filter((name) => /^[^.].*\.idx$/.test(name) && names.has(name.replace(/idx$/, 'pack')));
     if (indexes.length === 0) return null;

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { CatFileReader } from '../../../../src/adapters/git/objects/cat-file-reader.ts';
 import { InProcessReader } from '../../../../src/adapters/git/objects/in-process-reader.ts';
 import { PackBudget } from '../../../../src/adapters/git/objects/pack-budget.ts';
+import { PackedObjects } from '../../../../src/adapters/git/objects/packed-objects.ts';
 import { openRawObjects } from '../../../../src/adapters/git/objects/raw-objects.ts';
 import { run, spawnStream } from '../../../../src/adapters/process/run.ts';
 import { createGitFixture } from '../fixture.ts';
@@ -72,6 +73,16 @@ test('releases the budget of packs that a repack removed', async () => {
     expect(await readFile('version')).toBe(version);
   }
   expect(openClient).not.toHaveBeenCalled();
+});
+
+test('gives up a cache with a removed pack long before its budget ends', async () => {
+  const packs = new PackedObjects(MIB);
+  const read = () => packs.read(join(ctx.repository.path, '.git/objects'), findBlob('version'));
+  commitPacked({ version: '1' });
+  await read();
+  commitPacked({ version: '2' });
+  await expect(read()).rejects.toThrow();
+  expect(packs.isStale()).toBe(true);
 });
 
 test.each([MIB, 0])('ignores replace refs and expands prefixes with a budget of %i bytes', async (budget) => {
