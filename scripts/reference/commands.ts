@@ -5,6 +5,7 @@ import { formatFlag, formatUsage, GLOBAL_FLAGS } from '../../src/cli/help.ts';
 import { HELP_SECTIONS, isInSection } from '../../src/cli/help-sections.ts';
 import { COMMANDS } from '../../src/cli/registry.ts';
 import { code, escapeText, linkToHeading, table } from './markdown.ts';
+import { findSharedRows, hasRow, type Row } from './shared-rows.ts';
 
 const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> = {
   [EXIT.done]: 'done',
@@ -19,6 +20,15 @@ const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> 
 
 const OTHER_TITLE = 'More commands';
 
+const isSigning = ({ path }: Command): boolean => ['request sign', 'approve', 'reject', 'withdraw'].includes(path.join(' '));
+
+const listFlags = (flags: Readonly<Record<string, Flag>> = {}): Row[] => Object.entries(flags).map(([name, flag]) => [`--${name}`, formatFlag(name, flag), flag.help]);
+
+const FLAG_GROUPS = [
+  { title: 'Request flags', commands: COMMANDS.filter((command) => command.path[0] === 'request' && !isSigning(command)) },
+  { title: 'Signing flags', commands: COMMANDS.filter(isSigning) },
+].map((group) => ({ ...group, rows: findSharedRows(group.commands.map(({ flags }) => listFlags(flags))) }));
+
 const findSectionTitle = ({ path }: Command): string => HELP_SECTIONS.find((section) => isInSection(section, path[0] ?? ''))?.title ?? OTHER_TITLE;
 
 export function renderCommands(): string[] {
@@ -28,21 +38,25 @@ export function renderCommands(): string[] {
   }));
   return [
     '# Commands',
-    'Results go to standard output; progress and errors go to standard error. Commands accept `-o json` unless noted.',
+    'Results go to standard output; progress and errors go to standard error. Commands accept `-o json` unless noted. `windlass COMMAND --help` shows an example of each.',
     table(['Task', 'Commands'], sections.map(({ title, commands }) => [title, commands.map(({ path }) => linkToHeading(path.join(' '))).join(', ')])),
     '## Global flags',
-    renderFlags(GLOBAL_FLAGS),
+    renderFlags(listFlags(GLOBAL_FLAGS)),
+    '## Shared flags',
+    'Each command below lists the ones that it takes.',
+    ...FLAG_GROUPS.flatMap(({ title, rows }) => [`### ${title}`, renderFlags(rows)]),
     '## Exit codes',
     table(['Code', 'Meaning'], Object.entries(EXIT_MEANINGS)),
     ...sections.flatMap(({ title, commands }) => [`## ${title}`, ...commands.flatMap(renderCommand)]),
   ];
 }
 
-const renderFlags = (flags: Readonly<Record<string, Flag>>): string =>
-  table(['Flag', 'Description'], Object.entries(flags).map(([name, flag]) => [code(formatFlag(name, flag)), flag.help]));
+const renderFlags = (rows: readonly Row[]): string => rows.map(([, usage = '', help = '']) => `- ${code(usage)}: ${escapeText(help)}`).join('\n');
 
 function renderCommand(command: Command): string[] {
-  const { path, summary, details, aliases, outputs, flags = {}, example } = command;
+  const { path, summary, details, aliases, outputs, flags } = command;
+  const group = FLAG_GROUPS.find(({ commands }) => commands.includes(command));
+  const { shared, own = [] } = Object.groupBy(listFlags(flags), (row) => (hasRow(group?.rows ?? [], row) ? 'shared' : 'own'));
   const sentences = [
     `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`,
     details,
@@ -53,7 +67,7 @@ function renderCommand(command: Command): string[] {
     `### ${path.join(' ')}`,
     code(`windlass ${formatUsage(command)}`),
     escapeText(sentences.filter(Boolean).join(' ')),
-    renderFlags(flags),
-    `Example: ${code(example)}`,
+    renderFlags(own),
+    group && shared ? `${linkToHeading(group.title)}: ${shared.map(([name]) => code(name)).join(', ')}.` : '',
   ];
 }

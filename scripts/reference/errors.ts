@@ -1,6 +1,6 @@
 // Renders the error reference from the tables that `windlass explain` uses.
 import { RETRY_DESCRIPTIONS } from '../../src/cli/commands/system/explain.ts';
-import { toExitCode } from '../../src/cli/exit-codes.ts';
+import { EXIT, toExitCode } from '../../src/cli/exit-codes.ts';
 import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../src/cli/explanations.ts';
 import { CAUSES } from '../../src/core/diff/change.ts';
 import { FAULTS, Fault, type FaultCode, type RetryClass } from '../../src/core/fault.ts';
@@ -9,7 +9,16 @@ import { AUTHORISATION_CODES } from '../../src/core/trust/authorisation-codes.ts
 import { SIGNATURE_REASONS } from '../../src/core/trust/signature/signature-reasons.ts';
 import { code, table } from './markdown.ts';
 
-const RETRY_LABELS: Readonly<Record<RetryClass, string>> = { retry: 'automatic', wait: 'waits', manual: 'manual' };
+function describeFault(name: FaultCode): string {
+  const exitCode = toExitCode(new Fault(name, ''));
+  const notes = [FAULT_REASONS[name] !== 'Failed' && `reason ${code(FAULT_REASONS[name])}`, exitCode !== EXIT.failed && `exit code ${exitCode}`].filter(Boolean);
+  return notes.length === 0 ? FAULTS[name].help : `${FAULTS[name].help} (${notes.join(', ')})`;
+}
+
+function renderFaults(retry: RetryClass): string[] {
+  const names = (Object.keys(FAULTS) as FaultCode[]).filter((name) => FAULTS[name].retry === retry).sort();
+  return [`### ${RETRY_DESCRIPTIONS[retry].replace(/^./, (letter) => letter.toUpperCase())}`, table(['Code', 'What to do'], names.map((name) => [code(name), describeFault(name)]))];
+}
 
 const renderCodes = (entries: Readonly<Record<string, string | { readonly help: string }>>): string =>
   table(
@@ -24,14 +33,8 @@ export function renderErrors(): string[] {
     '# Error codes',
     '`windlass explain CODE` prints the entry for any code on this page.',
     '## Runtime errors',
-    'A failed operation prints `error[CODE]` with its cause. The Retry column shows what the controller does next:',
-    (Object.keys(RETRY_LABELS) as RetryClass[]).map((retry) => `- ${RETRY_LABELS[retry]}: ${RETRY_DESCRIPTIONS[retry]}`).join('\n'),
-    table(
-      ['Code', 'What to do', 'Retry', 'Condition reason', 'Exit code'],
-      (Object.keys(FAULTS) as FaultCode[]).sort().map((name) => [
-        code(name), FAULTS[name].help, RETRY_LABELS[FAULTS[name].retry], code(FAULT_REASONS[name]), String(toExitCode(new Fault(name, ''))),
-      ]),
-    ),
+    'A failed operation prints `error[CODE]` with its cause. The codes are grouped by what the controller does next. Unless noted, the condition reason is `Failed` and the exit code is 1.',
+    ...(Object.keys(RETRY_DESCRIPTIONS) as RetryClass[]).flatMap(renderFaults),
     '## Validation errors and warnings',
     '`windlass validate` and `windlass plan` report these with their position in the repository.',
     renderCodes(DIAGNOSTIC_DESCRIPTIONS),

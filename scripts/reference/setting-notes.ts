@@ -10,8 +10,6 @@ const NODE = 'the target node; for a Swarm stack, a manager';
 
 const under = (parent: string, notes: Notes): Notes => Object.fromEntries(Object.entries(notes).map(([key, note]) => [`${parent}.${key}`, note]));
 
-const SCHEDULE: Notes = { cron: 'the [times](jobs.md#schedules)', timezone: ['their time zone, such as Europe/Berlin', 'UTC'] };
-
 const WINDOW: Notes = {
   allow: 'when the window opens',
   deny: 'when a freeze begins; a window has either this or `allow`',
@@ -20,7 +18,6 @@ const WINDOW: Notes = {
 };
 
 const STACK_SETTINGS: Notes = {
-  ...under('imageUpdates.schedule', SCHEDULE),
   node: [NODE, 'local'],
   runtime: 'whether the stack runs as a Compose project or on [Swarm](swarm.md)',
   drift: 'whether the controller repairs, reports or ignores drift',
@@ -35,8 +32,6 @@ const STACK_SETTINGS: Notes = {
 const BACKUP: Notes = {
   schedule: 'when the controller makes a backup',
   'drill.schedule': 'when the controller runs a drill',
-  ...under('schedule', SCHEDULE),
-  ...under('drill.schedule', SCHEDULE),
   'keep.last': 'the number of most recent archives to keep',
   'keep.daily': 'the number of days for which one archive each is kept',
   'keep.weekly': 'the same for weeks',
@@ -129,8 +124,6 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     }),
     ...under('reconcile', {
       interval: ['how often to resync all stacks', '5m'],
-      'schedule.cron': 'the times at which to fetch the source and resync all stacks',
-      'schedule.timezone': ['the IANA time zone of the schedule', 'UTC'],
       timeout: ['the time limit of a deploy', '10m'],
       settle: ['how long a stack must stay healthy for a deploy to succeed', '10s'],
       windows: 'the `allow` windows of stacks that declare none, and `deny` windows for all stacks',
@@ -212,7 +205,6 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     ...under('plugs.*', { interface: 'the interface that the provider must offer', optional: 'whether the plug may stay unconnected', description: FREE_TEXT }),
   },
   Job: {
-    ...under('schedule', SCHEDULE),
     name: 'must match the name of the file',
     description: FREE_TEXT,
     service: 'the service whose image, environment, networks and volumes the job uses',
