@@ -70,7 +70,7 @@ export async function describeRestorePlan(
         ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
         : `git does not declare ${target}: it stays at the restored version`
       : declared
-        ? `afterwards the stack is held at the restored version until ${declared.place.file} changes or you resume it`
+        ? 'afterwards the stack is held at the restored version until a commit changes it or you resume it'
         : `git does not declare ${target}: add it to the fleet to keep it up to date`,
   );
   return lines;
