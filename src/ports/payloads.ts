@@ -103,7 +103,7 @@ export interface WritePayloadOptions {
   readonly onProgress?: (pass: 'checking' | 'writing' | 'verifying', doneBytes: number) => void;
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
-    Partial<Pick<PayloadRecord, 'format' | 'ownerBase'>>;
+    Partial<Pick<PayloadRecord, 'format' | 'ownerBase' | 'way'>>;
   /**
    * Called before the target is filled, and before a failed write removes it. It throws if another process may have
    * created its own target of that name since, which is then left alone.

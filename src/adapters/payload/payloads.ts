@@ -368,6 +368,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     locate: async (target, signal) => (await locateSource(target, signal)).location,
     selectTransport: (location, signal) => selectTransport(location, false, signal),
     findOwnerBase,
+    async findRootlessUser() {
+      const isRootless = !isRoot && (await node?.readLayout())?.isRootless && (await isShared());
+      return isRootless ? { uid: process.getuid!(), gid: process.getgid!() } : null;
+    },
     async shiftOwners(location, shifts, signal) {
       const obstacle = await helper.findCommandObstacle(signal);
       if (obstacle !== null)

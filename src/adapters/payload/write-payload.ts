@@ -1,7 +1,12 @@
 // Extracts a blob into a new volume or folder. Each entry is validated before tar receives it. The target is removed
 // unless the blob matches its manifest and the target reads back the same.
 import { createHash } from 'node:crypto';
-import { type OwnerBase, type OwnerShift, planOwnerShifts } from '../../core/archive/owner-shift.ts';
+import {
+  type OwnerBase,
+  type OwnerShift,
+  planOwnerShifts,
+  planRootlessShifts,
+} from '../../core/archive/owner-shift.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { TarEntry, TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
@@ -23,6 +28,8 @@ export interface TargetAccess {
   locate(target: PayloadTarget, signal: AbortSignal): Promise<PayloadLocation>;
   selectTransport(location: PayloadLocation, signal: AbortSignal): Promise<PayloadTransport>;
   findOwnerBase(): Promise<OwnerBase | null>;
+  /** This process's user, if the engine runs rootless on this host. */
+  findRootlessUser(): Promise<OwnerBase | null>;
   shiftOwners(location: PayloadLocation, shifts: readonly OwnerShift[], signal: AbortSignal): Promise<void>;
 }
 
@@ -84,7 +91,11 @@ async function attemptWrite(
     const verifiedBy = await flushAndVerify(transport, location, written, options);
     // The archive API maps the owners itself.
     const ownerBase = transport.kind === 'engine-api' ? null : await access.findOwnerBase();
-    const shifts = planOwnerShifts(owners, options.expected.ownerBase ?? null, ownerBase);
+    const hasHostOwners = location.kind === 'folder' && options.expected.way === 'host-path';
+    const shifts = [
+      ...planOwnerShifts(owners, options.expected.ownerBase ?? null, ownerBase),
+      ...planRootlessShifts(owners, hasHostOwners ? await access.findRootlessUser() : null),
+    ];
     if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
     if (signal.aborted) throw toAbortFault(signal);
     const notRestored = transport.fidelity === 'exact' && shifts.length === 0 ? [] : listLosses(written.summary);

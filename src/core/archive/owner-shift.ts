@@ -12,6 +12,8 @@ export interface OwnerShift {
   readonly to: number;
 }
 
+type Owners = Readonly<Record<OwnerShift['kind'], ReadonlySet<number>>>;
+
 /** The usual length of a range in /etc/subuid. */
 const RANGE = 65_536;
 const KINDS = ['uid', 'gid'] as const;
@@ -20,7 +22,7 @@ const isInRange = (id: number, base: number): boolean => id >= base && id < base
 
 /** `source` and `target` are null without userns-remap. In the order of the result, no file is shifted twice. */
 export function planOwnerShifts(
-  owners: Readonly<Record<OwnerShift['kind'], ReadonlySet<number>>>,
+  owners: Owners,
   source: OwnerBase | null,
   target: OwnerBase | null,
 ): readonly OwnerShift[] {
@@ -34,4 +36,13 @@ export function planOwnerShifts(
       .sort((a, b) => (b - a) * distance)
       .map((from) => ({ kind, from, to: from + distance }));
   });
+}
+
+/**
+ * Earlier releases read a folder of rootless Docker as `user`, who is root in its containers, and could restore it only if it had
+ * no other owner.
+ */
+export function planRootlessShifts(owners: Owners, user: OwnerBase | null): readonly OwnerShift[] {
+  if (!user || [...owners.uid].some((id) => id !== user.uid)) return [];
+  return KINDS.map((kind) => ({ kind, from: user[kind], to: 0 }));
 }

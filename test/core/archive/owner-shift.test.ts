@@ -1,6 +1,6 @@
 // The owners of restored files on engines with and without userns-remap.
 import { expect, it } from 'vitest';
-import { planOwnerShifts } from '../../../src/core/archive/owner-shift.ts';
+import { planOwnerShifts, planRootlessShifts } from '../../../src/core/archive/owner-shift.ts';
 
 const toBase = (id: number | null) => (id === null ? null : { uid: id, gid: id });
 
@@ -15,4 +15,13 @@ it.each([
 ])('keeps what containers see %s', (_, ids, source, target, expected) => {
   const shifts = planOwnerShifts({ uid: new Set(ids), gid: new Set() }, toBase(source), toBase(target));
   expect(ids.map((id) => shifts.reduce((owner, { from, to }) => (owner === from ? to : owner), id))).toEqual(expected);
+});
+
+it("gives root in a container the folder that an earlier release archived as a rootless engine's user", () => {
+  const plan = (...ids) => planRootlessShifts({ uid: new Set(ids), gid: new Set(ids) }, { uid: 1000, gid: 100 });
+  expect(plan(1000)).toEqual([
+    { kind: 'uid', from: 1000, to: 0 },
+    { kind: 'gid', from: 100, to: 0 },
+  ]);
+  expect(plan(0, 1000)).toEqual([]);
 });
