@@ -74,8 +74,8 @@ export function nextRunMs(
 }
 
 /**
- * Matches the expression against the local clock. A time that daylight saving skips runs as much later as the clock
- * jumped. A time that it repeats runs once, unless the expression names every hour.
+ * Matches the expression against the local clock. A time that daylight saving skips runs when the clock
+ * jumps. A time that it repeats runs once, unless the expression names every hour.
  */
 function findLocalRun(cron: string, timezone: string, afterMs: number): number | null {
   const listOffsets = (atMs: number) => [readOffsetMs(timezone, atMs - DAY_MS), readOffsetMs(timezone, atMs + DAY_MS)];
@@ -84,13 +84,20 @@ function findLocalRun(cron: string, timezone: string, afterMs: number): number |
       const shownMs = localMs;
       const candidates = listOffsets(shownMs).map((nearMs) => shownMs - nearMs);
       const real = candidates.filter((atMs) => atMs + readOffsetMs(timezone, atMs) === shownMs);
-      const moments = EVERY_HOUR.test(cron) ? real : [...real, ...candidates].slice(0, 1);
+      const moments = EVERY_HOUR.test(cron) ? real : [real[0] ?? findJump(timezone, Math.min(...candidates), shownMs)];
       const runMs = moments.find((atMs) => atMs > afterMs);
       if (runMs !== undefined) return runMs;
     }
     return [];
   });
   return runs.length === 0 ? null : Math.min(...runs);
+}
+
+/** Returns the first minute from `fromMs` on at which the local clock has passed `shownMs`. */
+function findJump(timezone: string, fromMs: number, shownMs: number): number {
+  let atMs = fromMs;
+  while (atMs + readOffsetMs(timezone, atMs) < shownMs) atMs += 60_000;
+  return atMs;
 }
 
 function readOffsetMs(timeZone: string, atMs: number): number {

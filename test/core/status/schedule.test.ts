@@ -36,14 +36,14 @@ describe('a schedule', () => {
 
 describe('daylight saving time', () => {
   it.each([
-    ['30 2 * * *', 'Europe/Berlin', ['03-28T01:30', '03-29T01:30', '03-30T00:30']],
+    ['30 2 * * *', 'Europe/Berlin', ['03-28T01:30', '03-29T01:00', '03-30T00:30']],
     ['30 2 * * *', 'Europe/Berlin', ['10-24T00:30', '10-25T00:30', '10-26T01:30']],
-    ['30 2,3 * * *', 'Europe/Berlin', ['03-28T02:30', '03-29T01:30', '03-30T00:30']],
+    ['30 2,3 * * *', 'Europe/Berlin', ['03-28T02:30', '03-29T01:00', '03-29T01:30', '03-30T00:30']],
     ['30 * * * *', 'Europe/Berlin', ['10-24T23:30', '10-25T00:30', '10-25T01:30', '10-25T02:30']],
     ['* * * * *', 'Europe/Berlin', ['03-29T00:59', '03-29T01:00', '03-29T01:01']],
     ['* * * * *', 'Europe/Berlin', ['10-25T00:59', '10-25T01:00', '10-25T01:01']],
     ['30 1 * * *', 'America/New_York', ['10-31T05:30', '11-01T05:30', '11-02T06:30']],
-    ['15 2 * * *', 'Australia/Lord_Howe', ['10-02T15:45', '10-03T15:45', '10-04T15:15']],
+    ['15 2 * * *', 'Australia/Lord_Howe', ['10-02T15:45', '10-03T15:30', '10-04T15:15']],
   ])('runs %s in %s at %j, from whenever it is asked', (cron, timezone, times) => {
     const runs = times.map((time) => Date.parse(`2026-${time}Z`));
     // Going backwards keeps an earlier answer from being reused.
