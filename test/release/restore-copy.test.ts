@@ -12,7 +12,7 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
-import { buildHelperImage } from './switch-helper-image.ts';
+import { buildHelperImage } from '../integration/switch-helper-image.ts';
 
 const STACK = 'wlt-rcopy';
 const IMAGE = `${STACK}-helper:1`;

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { until } from '../e2e/fleet.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
+import { GuideShell, readGuide } from '../integration/guides/lost-host.ts';
 import { warmStart } from '../program.ts';
-import { GuideShell, readGuide } from './guides/lost-host.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const NODES = ['attic', 'cellar'] as const;

@@ -5,8 +5,8 @@ import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dep
 import { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
-import { ensureImage } from './app-images/debian-image.ts';
-import { MARIADB_IMAGE } from './app-images/mariadb-image.ts';
+import { ensureImage } from '../integration/app-images/debian-image.ts';
+import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
 
 const STACK = 'wlt-mariadb';
 const CONTAINER = `${STACK}-mariadb-1`;

@@ -10,8 +10,8 @@ import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
 import { startGitea } from '../gitea.ts';
+import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
 import { PROGRAM } from '../program.ts';
-import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
 
 const STACK = 'wlt-upgrade';
 const DB = `${STACK}-db-1`;

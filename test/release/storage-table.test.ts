@@ -11,8 +11,8 @@ import { docker } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+import { buildHelperImage } from '../integration/switch-helper-image.ts';
 import { declareMounts, listKinds, MountTable, SECRET } from './storage-table/mounts.ts';
-import { buildHelperImage } from './switch-helper-image.ts';
 
 const NAME = `wlt-table${process.pid}`;
 const IMAGE = `127.0.0.1:1/${NAME}:1`;
