@@ -63,7 +63,7 @@ async function runCommand(options: CliOptions): Promise<number> {
   const { io } = options;
   let opened: Promise<OpenedApp> | null = null;
   try {
-    const parsed = parseCommandLine(options.argv, options.env ?? {});
+    const parsed = parseCommandLine(options.argv, options.env ?? {}, !Number.isFinite(io.width));
     if (parsed.kind === 'help') {
       if (parsed.code === EXIT.done) io.print(parsed.text);
       else io.log(parsed.text);
@@ -128,12 +128,12 @@ type Route = HelpPage | { readonly kind: 'run'; readonly command: Command; reado
 type Invocation = Pick<CommandContext, 'flags' | 'args'> & { kind: 'run'; command: Command; server: string | null };
 
 /** Checks a command line against the command's declaration, and runs nothing. Throws UsageError. */
-export function parseCommandLine(argv: readonly string[], env: Environment): HelpPage | Invocation {
+export function parseCommandLine(argv: readonly string[], env: Environment, isPiped = false): HelpPage | Invocation {
   const route = routeCommand(argv);
   if (route.kind === 'help') return route;
   const { command } = route;
   const { flags, args } = parse(command, route.rest);
-  if (flags['help']) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
+  if (flags['help']) return { kind: 'help', text: formatCommandHelp(command, isPiped), code: EXIT.done };
   const output = flags['output'];
   const outputs = command.outputs ?? ['json'];
   if (typeof output === 'string' && !outputs.includes(output))

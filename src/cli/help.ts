@@ -1,6 +1,8 @@
 // Generates help text from the command declarations, so that it always matches the parser.
+
 import type { Command, Flag } from './command.ts';
 import { HELP_SECTIONS, type HelpRow, isInSection } from './help-sections.ts';
+import { SERVER_FLAGS } from './remote.ts';
 import { type Definition, formatDefinitions, measureTerms, wrapShellCommand, wrapText } from './views/wrap.ts';
 
 export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
@@ -87,12 +89,16 @@ export function formatGroupHelp(name: string, group: readonly Command[]): string
   ].join('\n');
 }
 
-export function formatCommandHelp(command: Command): string {
+/** Programs read a command's flags from `--help`, so a pipe gets a row for each global one too. */
+export function formatCommandHelp(command: Command, isPiped = false): string {
   const outputs = command.outputs ?? ['json'];
   const globalFlags = [
     ...(outputs.length > 0 ? [`-o ${outputs.join('|')}`] : []),
     command.remote ? '--server URL' : '--config FILE',
   ];
+  const globalRows = Object.entries(GLOBAL_FLAGS)
+    .filter(([name]) => (name === 'output' ? outputs.length > 0 : command.remote || !SERVER_FLAGS.includes(name)))
+    .map(([name, flag]) => describeFlag([name, name === 'output' ? { ...flag, value: outputs.join('|') } : flag]));
   const commandFlags = Object.entries(command.flags ?? {});
   return [
     command.summary,
@@ -103,7 +109,9 @@ export function formatCommandHelp(command: Command): string {
     wrapShellCommand(command.example, 'example: '),
     '',
     ...(commandFlags.length > 0 ? [formatDefinitions('flags', commandFlags.map(describeFlag)), ''] : []),
-    `global flags: ${globalFlags.join(', ')} and more: windlass help flags`,
+    isPiped
+      ? formatDefinitions('global flags', globalRows)
+      : `global flags: ${globalFlags.join(', ')} and more: windlass help flags`,
   ].join('\n');
 }
 

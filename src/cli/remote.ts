@@ -6,7 +6,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** These choose the state, the source or the engine, which a remote controller has chosen itself. */
 const LOCAL_FLAGS = ['source', 'ref', 'state', 'overlay', 'config', 'host', 'settle'];
-const SERVER_FLAGS = ['server', 'token-file', 'ca-file'];
+export const SERVER_FLAGS = ['server', 'token-file', 'ca-file'];
 /** These only print built-in text, and shell profiles run them with WINDLASS_SERVER set. */
 const STATELESS_COMMANDS = ['completion', 'explain', 'schema'];
 

@@ -71,10 +71,15 @@ describe('help', () => {
   });
 
   it('for a command has one line for the global flags, which have their own page', async () => {
-    const { out } = await windlass(null, ['get', '--help']);
+    const { out } = await windlass(null, ['get', '--help'], { tty: true });
     expect(out.trimEnd().split('\n').at(-1)).toBe('global flags: -o json, --server URL and more: windlass help flags');
     const page = (await windlass(null, ['help', 'flags'])).out;
     for (const name of Object.keys(GLOBAL_FLAGS)) expect(page).toContain(`--${name}`);
+  });
+
+  it('for a command keeps a row for each global flag in a pipe', async () => {
+    const { out } = await windlass(null, ['get', '--help']);
+    for (const name of Object.keys(GLOBAL_FLAGS)) expect(out).toMatch(new RegExp(`^ +(-\\w, )?--${name} `, 'm'));
   });
 
   it('for status is that of get', async () => {
