@@ -33,6 +33,9 @@ export async function startNtfy(): Promise<Ntfy> {
       const config = {
         'listen-http': `127.0.0.1:${port}`,
         'auth-file': join(folder, 'users.db'),
+        // The default is SQLite's shared cache in memory, where a read fails during a write.
+        'cache-file': join(folder, 'cache.db'),
+        'cache-startup-queries': 'pragma journal_mode = WAL;',
         'auth-default-access': 'deny-all',
         'visitor-request-limit-burst': 100_000,
       };
@@ -56,7 +59,7 @@ export async function startNtfy(): Promise<Ntfy> {
   const { token } = (await issued.json()) as { token: string };
   async function list(topic: string): Promise<NtfyMessage[]> {
     const response = await fetch(`${url}/${topic}/json?poll=1`, { headers: { Authorization: `Bearer ${token}` } });
-    if (!response.ok) throw new Error(`ntfy responded with ${response.status}`);
+    if (!response.ok) throw new Error(`ntfy responded with ${response.status}: ${await response.text()}`);
     const lines = (await response.text()).split('\n').filter(Boolean);
     return lines.map((line) => JSON.parse(line));
   }
