@@ -1,17 +1,17 @@
-// The Vitest projects. scripts/test-projects.ts assigns the files to them.
+// The Vitest projects. scripts/test/projects.ts assigns the files to them.
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { listTestFiles } from './scripts/test-projects.ts';
-import { LongestFirst } from './scripts/vitest-order.ts';
+import { listTestFiles } from './scripts/test/projects.ts';
+import { LongestFirst } from './scripts/test/vitest-order.ts';
 
 // Unit tests run beside engine tests, whose containers can take most of the CPU for a while.
 const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
 
 // Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
 const native = { ...common, experimental: { viteModuleRunner: false, nodeLoader: false } };
-const shared = { ...native, isolate: false, setupFiles: ['scripts/vitest-shared.ts'] };
-const isolated = { ...native, setupFiles: ['scripts/vitest-isolated.ts'] };
-const onEngine = { ...native, setupFiles: [...isolated.setupFiles, 'scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
+const shared = { ...native, isolate: false, setupFiles: ['scripts/test/vitest-shared.ts'] };
+const isolated = { ...native, setupFiles: ['scripts/test/vitest-isolated.ts'] };
+const onEngine = { ...native, setupFiles: [...isolated.setupFiles, 'scripts/test/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
 // Vite loads these files. Each starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
 const onVite = { ...common, deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } } };

@@ -71,7 +71,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
 
 /** The commands that install a benchmark's missing programs. */
 const SET_UP: Record<string, readonly [string, ...string[]]> = {
-  dashboard: [process.execPath, 'scripts/test-tools.ts', '--browser'],
+  dashboard: [process.execPath, 'scripts/setup/test-tools.ts', '--browser'],
   'restic-replica': ['scripts/restic'],
 };
 

@@ -11,7 +11,7 @@ let program = process.env['WINDLASS'];
 /** Builds the program on first use, and returns its path. */
 export function getProgram(): string {
   if (program === undefined) {
-    execFileSync(process.execPath, [join(ROOT, 'scripts/build.mjs'), '--prepare'], { stdio: ['ignore', 2, 2] });
+    execFileSync(process.execPath, [join(ROOT, 'scripts/build/package.mjs'), '--prepare'], { stdio: ['ignore', 2, 2] });
     program = join(ROOT, 'dist/main.js');
   }
   return resolve(program);

@@ -40,7 +40,7 @@ export async function simulateController({ stacks, nodes, folders }: Simulation)
     const names = nodes === 1 ? [] : Array.from({ length: nodes }, (_, index) => `node-${index}`);
     fleet.commit(renderFleet(stacks, names));
     // Running the sources would add the memory of type stripping, which the built program does not use.
-    runNode(join(import.meta.dirname, '../scripts/bundle.mjs'), fleet.dir, 'bench/controller-process.ts');
+    runNode(join(import.meta.dirname, '../scripts/build/bundle.mjs'), fleet.dir, 'bench/controller-process.ts');
     const program = join(fleet.dir, 'bundle/controller-process.mjs');
     const measure = (deploys: number): ControllerCosts => {
       const costs = JSON.parse(runNode(program, fleet.dir, String(stacks), folders, ...names)) as ControllerCosts;

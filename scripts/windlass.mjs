@@ -1,7 +1,7 @@
 // Runs `windlass` from the sources in the user's working directory, after installing the dependencies.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ensureDependencies, main, projectNode, root, run, userFolder } from './set-up.mjs';
+import { ensureDependencies, main, projectNode, root, run, userFolder } from './setup/set-up.mjs';
 
 const entry = path.join(root, 'src', 'main.ts');
 

@@ -24,7 +24,7 @@ export const userEnvironment: NodeJS.ProcessEnv = {
       ([name]) => !/^(npm_(?!config_)|npm_config_(\w+_)?prefix$|NODE_ENV$)/.test(name),
     ),
   ),
-  // scripts/test.mjs hides this variable from the programs that need no registry.
+  // scripts/test/run.mjs hides this variable from the programs that need no registry.
   ...(process.env['WINDLASS_NPM_CA_CERTS'] && { NODE_EXTRA_CA_CERTS: process.env['WINDLASS_NPM_CA_CERTS'] }),
   // npm 12 refuses git URLs by default. This makes npm 11 do the same.
   npm_config_allow_git: 'none',

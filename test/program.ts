@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 const bundle = process.env['WINDLASS_TEST_BUNDLE'];
 
 /**
- * Returns the file to run for an entry of scripts/bundle.mjs: its bundle under `npm test`, which starts three times as
+ * Returns the file to run for an entry of scripts/build/bundle.mjs: its bundle under `npm test`, which starts three times as
  * fast, or else its source.
  */
 export const entry = (source: string): string =>

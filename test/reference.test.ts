@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { ENVIRONMENT } from '../scripts/reference/environment.ts';
-import { REFERENCE_DIR, renderPages } from '../scripts/reference/pages.ts';
+import { ENVIRONMENT } from '../scripts/generate/reference/environment.ts';
+import { REFERENCE_DIR, renderPages } from '../scripts/generate/reference/pages.ts';
 import { listSourceFiles } from './cli/source-files.ts';
 
 /** Windlass sets these for its child processes and does not read them from its own environment. */

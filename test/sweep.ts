@@ -1,5 +1,5 @@
 // Lets one test file run a sample of its cases in CI, and all of them in `npm run test:release`.
-// Import it in the test file itself: that is how scripts/test-projects.ts finds the files with a sweep.
+// Import it in the test file itself: that is how scripts/test/projects.ts finds the files with a sweep.
 
 export const IS_FULL_SWEEP = process.env['WINDLASS_SWEEP'] === 'full';
 

@@ -10,5 +10,5 @@ export const BUILD_FOLDER = join(ROOT, 'dist/dashboard');
 
 /** Does nothing if the build is newer than its sources. */
 export async function buildDashboard(): Promise<void> {
-  await promisify(execFile)(process.execPath, [join(ROOT, 'scripts/build-dashboard.mjs')], { cwd: ROOT });
+  await promisify(execFile)(process.execPath, [join(ROOT, 'scripts/build/dashboard.mjs')], { cwd: ROOT });
 }

@@ -1,5 +1,5 @@
 // What the dashboard's test suites share: one build, one controller and one browser.
-// With WINDLASS_SAMPLE=FOLDER, they use the sample that scripts/sample-fleet.ts started, with this checkout's build.
+// With WINDLASS_SAMPLE=FOLDER, they use the sample that scripts/try/sample-fleet.ts started, with this checkout's build.
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { API_VERSION, getJsonSchema, KINDS, type Kind } from '../../src/core/spec/kinds/registry.ts';
 import { compileValidator } from '../../src/core/spec/validate/validator.ts';
 
-const importPlugin = (name: string) => import(new URL(`../../scripts/bundle/${name}.mjs`, import.meta.url).href);
+const importPlugin = (name: string) => import(new URL(`../../scripts/build/${name}.mjs`, import.meta.url).href);
 
 describe('precompiled validators', () => {
   let sources: ReadonlyMap<string, string>;

@@ -1,5 +1,5 @@
 // Compiling a schema takes longer than the rest of a short command, so the build replaces this module with one that
-// runs validators compiled in advance (scripts/bundle/precompile-validators.mjs).
+// runs validators compiled in advance (scripts/build/precompile-validators.mjs).
 import type { Kind } from '../kinds/registry.ts';
 
 /** False means that the caller has to validate the document itself, which also finds the errors. */

@@ -1,0 +1,207 @@
+// Sets up what the npm scripts need: dependencies, a Docker engine and the test images. Every step is idempotent.
+// This file runs before `npm ci`, so it must work on Node.js 20 without dependencies.
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, tmpdir } from 'node:os';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+
+export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..');
+const modules = path.join(root, 'node_modules');
+const stamp = path.join(modules, '.windlass-lock');
+const lockFile = path.join(root, 'package-lock.json');
+
+/** The Node.js in node_modules, which may be newer than the system's. */
+export const projectNode = path.join(modules, 'node', 'bin', 'node');
+
+export const log = (text) => process.stderr.write(`${text}\n`);
+const seconds = (sinceMs) => `${((performance.now() - sinceMs) / 1000).toFixed(1)} s`;
+
+/** Returns the user's working directory. npm changes to the project root and saves the original in INIT_CWD. */
+export function userFolder() {
+  const cwd = process.cwd();
+  const fromNpm = process.env.npm_lifecycle_event !== undefined && cwd === root;
+  return fromNpm ? (process.env.INIT_CWD ?? cwd) : cwd;
+}
+
+/** Returns an environment with the project's `node`, `tsc`, `vitest` and `biome` first on PATH. */
+export function projectEnvironment() {
+  return { ...process.env, PATH: [path.join(modules, '.bin'), process.env.PATH].join(path.delimiter) };
+}
+
+/**
+ * Runs a program and resolves to its exit code (128 + the signal number if it was killed). Signals are forwarded,
+ * except Ctrl-C on a terminal, which reaches the child directly. Set `oneSignal` for a program that exits immediately
+ * on a second signal.
+ */
+export function run(
+  command,
+  args,
+  { cwd = root, env = projectEnvironment(), stdio = 'inherit', oneSignal = false } = {},
+) {
+  return new Promise((resolve, reject) => {
+    const onTerminal = process.stdin.isTTY || process.stderr.isTTY;
+    // A separate process group keeps the child from receiving a group signal twice: directly and forwarded.
+    const child = spawn(command, args, { cwd, env, stdio, detached: oneSignal && !onTerminal });
+    let lastMs = Number.NEGATIVE_INFINITY;
+    const forward = (signal) => {
+      if (signal === 'SIGINT' && onTerminal) return;
+      // npm forwards signals that this process has already received directly.
+      if (performance.now() - lastMs < 300) return;
+      lastMs = performance.now();
+      child.kill(signal);
+    };
+    const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+    for (const signal of signals) process.on(signal, forward);
+    const stopForwarding = () => {
+      for (const signal of signals) process.off(signal, forward);
+    };
+    child.on('error', (error) => {
+      stopForwarding();
+      reject(error);
+    });
+    child.on('exit', (code, signal) => {
+      stopForwarding();
+      resolve(signal === null ? (code ?? 1) : 128 + constants.signals[signal]);
+    });
+  });
+}
+
+/** Installs the dependencies unless node_modules already matches package-lock.json. */
+export async function ensureDependencies() {
+  const wanted = hashLockFile();
+  if (readInstalledDigest() === wanted) return;
+  const release = await takeInstallLock();
+  try {
+    if (readInstalledDigest() === wanted) return;
+    if (!isInstalledManually()) await install();
+    writeFileSync(stamp, wanted);
+  } finally {
+    release();
+  }
+}
+
+function hashLockFile() {
+  return createHash('sha256').update(readFileSync(lockFile)).digest('hex');
+}
+
+function readInstalledDigest() {
+  try {
+    return readFileSync(stamp, 'utf8');
+  } catch {
+    return undefined;
+  }
+}
+
+/** Detects a manual `npm ci` or `npm install` by comparing npm's own record with the lock file. */
+function isInstalledManually() {
+  try {
+    const installed = JSON.parse(readFileSync(path.join(modules, '.package-lock.json'), 'utf8')).packages;
+    const wanted = JSON.parse(readFileSync(lockFile, 'utf8')).packages;
+    return Object.entries(wanted).every(([name, entry]) => {
+      if (name === '') return true;
+      const found = installed[name];
+      return found === undefined ? entry.optional === true : found.version === entry.version;
+    });
+  } catch {
+    return false;
+  }
+}
+
+async function install() {
+  const since = performance.now();
+  log('dependencies: npm ci');
+  const heartbeat = setInterval(() => log(`dependencies: still installing (${seconds(since)})`), 10_000);
+  const inNpm = process.env.npm_execpath?.endsWith('.js') === true;
+  const [command, first] = inNpm ? [process.execPath, [process.env.npm_execpath]] : ['npm', []];
+  // The log level hides npm's warnings about an old system Node.js, which the project does not run on.
+  const args = [...first, 'ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
+  // An outer `npm install --global` or `npm pack --dry-run` passes its flags down through the environment.
+  args.push('--global=false', '--location=project', '--dry-run=false');
+  const env = { ...process.env, WINDLASS_INSTALLING_DEPENDENCIES: '1' };
+  try {
+    const code = await run(command, args, { env, stdio: ['ignore', 2, 2] });
+    if (code !== 0) throw new SetUpError(`dependencies: npm ci failed with exit code ${code}`, code);
+  } finally {
+    clearInterval(heartbeat);
+  }
+  log(`dependencies: installed (${seconds(since)})`);
+}
+
+/** Serializes installs, because two `npm ci` runs delete each other's files. A stale lock is taken over. */
+async function takeInstallLock() {
+  const name = `windlass-install-${createHash('sha256').update(root).digest('hex').slice(0, 12)}`;
+  const file = path.join(tmpdir(), name);
+  for (let waited = false; ; waited = true) {
+    try {
+      writeFileSync(file, String(process.pid), { flag: 'wx' });
+      return () => rmSync(file, { force: true });
+    } catch (error) {
+      if (error.code !== 'EEXIST') throw error;
+    }
+    if (!isHolderAlive(file)) {
+      rmSync(file, { force: true });
+      continue;
+    }
+    if (!waited) log('dependencies: another run is installing them; waiting for it');
+    await sleep(200);
+  }
+}
+
+function isHolderAlive(file) {
+  try {
+    // The file is briefly empty between its creation and the write of the pid.
+    return isAlive(Number(readFileSync(file, 'utf8')) || process.pid);
+  } catch {
+    return false;
+  }
+}
+
+export function isAlive(pid) {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch (error) {
+    return error.code === 'EPERM';
+  }
+}
+
+/** An expected failure, which `main` prints without a stack trace. */
+export class SetUpError extends Error {
+  constructor(message, exitCode) {
+    super(message);
+    this.exitCode = exitCode;
+  }
+}
+
+export async function ensureEngine() {
+  const code = await run(path.join(root, 'scripts', 'engine'), ['ensure']);
+  if (code !== 0) throw new SetUpError('engine: not ready', code);
+}
+
+export async function ensureImages(...names) {
+  const code = await run(path.join(root, 'scripts', 'images'), names);
+  if (code !== 0) throw new SetUpError('images: not ready', code);
+}
+
+/** Runs a script and uses its result as the exit code. */
+export async function main(work) {
+  try {
+    process.exitCode = await work();
+  } catch (error) {
+    if (!(error instanceof SetUpError)) throw error;
+    log(error.message);
+    process.exitCode = error.exitCode;
+  }
+}
+
+/** Creates a temporary folder for this process, outside the repository. */
+export function scratchFolder(name) {
+  const folder = path.join(tmpdir(), `windlass-${name}-${process.pid}`);
+  mkdirSync(folder, { recursive: true });
+  return folder;
+}
+
+export const isPresent = (...parts) => existsSync(path.join(root, ...parts));

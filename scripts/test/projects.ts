@@ -1,0 +1,59 @@
+// Assigns every test file to exactly one Vitest project. The start of a project's name gives its suite: `slow` for
+// `npm run test:slow`, likewise `integration`, `histories` and `release`, and anything else for `npm test`.
+// The release suite also runs the other suites' files that have a sweep.
+import { globSync, readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { IS_FULL_SWEEP } from '../../test/sweep.ts';
+
+type Project =
+  | 'unit'
+  | 'isolated'
+  | 'vite'
+  | 'e2e'
+  | 'slow'
+  | 'slow-vite'
+  | 'slow-e2e'
+  | 'integration'
+  | 'histories'
+  | 'release';
+
+const ROOT = resolve(import.meta.dirname, '../..');
+
+/** The engine tests of `npm test`. */
+const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'backup', 'release-goldens'].map(
+  (name) => `test/e2e/${name}.test.ts`,
+);
+
+const NEEDS_VITE: readonly RegExp[] = [
+  // The file replaces a module, or spies on its exports.
+  /\bvi\.(mock|doMock|resetModules)\(|^import \* as /m,
+  // It measures its process or changes the user, so another process must read and compile the sources.
+  /\bprocess\.(memoryUsage|seteuid)\b/,
+];
+
+/** The file starts git hundreds of times, which takes several times as long from a process that has grown large. */
+const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
+
+const isForRelease = (file: string): boolean =>
+  file.startsWith('test/release/') || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
+
+function selectProject(file: string): Project {
+  if (file.startsWith('test/release/')) return 'release';
+  if (file.startsWith('test/integration/')) return 'integration';
+  if (file.startsWith('test/histories/')) return 'histories';
+  if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
+  const text = readFileSync(resolve(ROOT, file), 'utf8');
+  const needsVite = NEEDS_VITE.some((pattern) => pattern.test(text));
+  if (file.includes('.slow.')) return needsVite ? 'slow-vite' : 'slow';
+  if (needsVite) return 'vite';
+  return NEEDS_OWN_PROCESS.test(text) ? 'isolated' : 'unit';
+}
+
+export function listTestFiles(): Map<Project, string[]> {
+  const files = globSync('{test,src,scripts,bench,dashboard}/**/*.{test,spec}.*', { cwd: ROOT }).filter((file) =>
+    /\.(test|spec)\.[cm]?[jt]sx?$/.test(file),
+  );
+  const missing = MAIN_PATHS.filter((file) => !files.includes(file));
+  if (missing.length > 0) throw new Error(`MAIN_PATHS names files that do not exist: ${missing.join(', ')}`);
+  return Map.groupBy(IS_FULL_SWEEP ? files.filter(isForRelease) : files, selectProject);
+}

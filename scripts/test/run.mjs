@@ -1,0 +1,136 @@
+// Runs a test suite after its set-up: `npm test`, or with --slow, --integration, --histories or --release that suite.
+// Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
+// The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
+// Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
+import { chmodSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import {
+  ensureDependencies,
+  ensureEngine,
+  ensureImages,
+  log,
+  main,
+  run,
+  SetUpError,
+  scratchFolder,
+} from '../setup/set-up.mjs';
+
+const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
+
+const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
+const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
+// The argument after these Vitest options is their value, not a file filter.
+const withValue = /^(-t|--testNamePattern|--reporter|--outputFile|--testTimeout|--bail|--retry|--maxWorkers|--shard)$/;
+const hasSelection = cliArgs.some(
+  (arg, index) => arg.startsWith('--project') || (!arg.startsWith('-') && !withValue.test(cliArgs[index - 1] ?? '')),
+);
+
+if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
+
+await main(async () => {
+  // A whole suite needs the engine, whose install does not have to wait for npm's.
+  const engine = cliArgs.length === 0 ? setUpEngine() : null;
+  await ensureDependencies();
+  const folder = scratchFolder('test');
+  try {
+    process.env.WINDLASS_TEST_BUILDS ||= folder;
+    const builds = process.env.WINDLASS_TEST_BUILDS;
+    // Tests start the CLI hundreds of times. Without the cache, every start recompiles all modules.
+    process.env.NODE_COMPILE_CACHE ??= path.join(builds, 'compiled');
+    const files = await selectFiles(folder);
+    const [checked] = await Promise.all([
+      suite === 'main' && cliArgs.length === 0 ? run('node', ['scripts/test/check.mjs']) : 0,
+      setUp(files, engine),
+      bundle(builds),
+    ]);
+    const results = path.resolve(process.env.WINDLASS_TEST_REPORTS || folder, `${suite}.json`);
+    rmSync(results, { force: true });
+    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
+    const projects = new Set(files.map(({ projectName }) => `--project=${projectName}`));
+    // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
+    process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
+    delete process.env.NODE_EXTRA_CA_CERTS;
+    const tested = await run('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
+    if (checked !== 0) console.log('the checks before the tests failed, see above');
+    const failed = printCount(results);
+    return checked || tested || (failed > 0 ? 1 : 0);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});
+
+/** Returns the files that will run, each with the name of its project. */
+async function selectFiles(folder) {
+  const list = path.join(folder, 'files.json');
+  const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...cliArgs]);
+  if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
+  const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
+  const files = JSON.parse(readFileSync(list, 'utf8')).filter(
+    // For a full sweep, Vitest lists only the files of the release suite.
+    (file) => suite === 'release' || (suite === 'main' && hasSelection) || getSuite(file) === suite,
+  );
+  if (files.length === 0) throw new SetUpError(`no test file matches: ${process.argv.slice(2).join(' ')}`, 1);
+  return files;
+}
+
+async function setUp(files, engine) {
+  // Only one apt can run at a time.
+  await engine;
+  const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
+  await run('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
+  if (!engine && files.some(({ projectName }) => /e2e|integration|histories|release/.test(projectName)))
+    await setUpEngine();
+}
+
+/** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */
+async function setUpEngine() {
+  try {
+    await ensureEngine();
+    await ensureImages();
+  } catch (error) {
+    if (!(error instanceof SetUpError)) throw error;
+    log(`${error.message}: the tests that need Docker will fail`);
+  }
+}
+
+/** Bundles the CLI for faster starts. If that fails, the suites start it from the sources. */
+async function bundle(folder) {
+  const to = path.join(folder, 'program');
+  if (!existsSync(to)) {
+    const unfinished = mkdtempSync(`${to}-`);
+    // Some tests start the program as another user.
+    chmodSync(unfinished, 0o755);
+    if ((await run('node', ['scripts/build/bundle.mjs', unfinished])) !== 0)
+      return log('the program could not be bundled: the suites start it from the sources');
+    renameSync(unfinished, to);
+  }
+  process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
+}
+
+/** One line for each failure. A test file that failed outside its tests counts as one. */
+function listFailures({ name, status, message, assertionResults }) {
+  const describe = (title, error) =>
+    `${path.relative('.', name)} > ${title}: ${stripVTControlCharacters(error).replace(/\s+/g, ' ').slice(0, 500)}`;
+  const tests = assertionResults.filter((test) => test.status === 'failed');
+  if (status === 'failed' && tests.length === 0) return [describe('the file', message)];
+  return tests.map(({ fullName, failureMessages }) => describe(fullName, failureMessages.join(' ')));
+}
+
+/** Prints the failures and the totals. */
+function printCount(results) {
+  let report;
+  try {
+    report = JSON.parse(readFileSync(results, 'utf8'));
+  } catch {
+    console.log('vitest left no results\n0 passed, 1 failed');
+    return 1;
+  }
+  const failures = report.testResults.flatMap(listFailures);
+  for (const failure of failures) console.log(`failed: ${failure}`);
+  const failed = failures.length;
+  const notRun = report.numPendingTests + report.numTodoTests;
+  if (notRun > 0) console.log(`${notRun} not run (skipped, todo or left out by a name filter)`);
+  console.log(`${report.numPassedTests} passed, ${failed} failed`);
+  return failed;
+}
