@@ -12,6 +12,9 @@ const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test']);
 /** Files that every kind of install must have, although the command starts without them. */
 export const PACKAGED_FILES = [
   'LICENSE',
+  'SECURITY.md',
+  'src/engine/README.md',
+  'dist/engine/library.d.ts',
   'deploy/windlass.service',
   'dist/dashboard/index.html',
   'dist/dashboard/LICENSES.md',

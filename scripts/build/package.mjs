@@ -1,4 +1,4 @@
-// Compiles src/ into dist/: separate modules for programs that import the plan engine, and a bundle for the command.
+// Compiles src/ into dist/: modules and types for programs that import the plan engine, and a bundle for the command.
 // The dashboard is bundled into dist/dashboard.
 // `npm run build` also checks the types and loads the result. With --prepare this is npm's `prepare` script,
 // which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
@@ -42,10 +42,12 @@ await main(async () => {
   if (!isPresent('node_modules', 'typescript')) await ensureDependencies();
   const since = performance.now();
   rmSync(dist, { recursive: true, force: true });
-  const code = await run('tsc', ['--project', 'tsconfig.build.json', ...(isPrepare ? ['--noCheck'] : [])]);
-  if (code !== 0) {
-    log('build: the sources do not compile');
-    return code;
+  for (const project of ['tsconfig.build.json', 'tsconfig.engine.json']) {
+    const code = await run('tsc', ['--project', project, ...(isPrepare ? ['--noCheck'] : [])]);
+    if (code !== 0) {
+      log('build: the sources do not compile');
+      return code;
+    }
   }
   await bundleProgram(['src/main.ts'], path.join(dist, 'bundle'));
   await bundleDashboard();

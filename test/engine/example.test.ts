@@ -1,12 +1,9 @@
-// The runnable example from src/engine/README.md, which ensures that files have the desired content.
+// A whole program on the library, with a cache and a barrier, which ensures that files have the desired content.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { planKey } from '../../src/engine/cache.ts';
-import { execWithConfirm } from '../../src/engine/pipeline.ts';
-import { Plan } from '../../src/engine/plan.ts';
-import type { Barrier, Step } from '../../src/engine/step.ts';
+import { type Barrier, execWithConfirm, Plan, planKey, type Step } from '../../src/engine/library.ts';
 
 interface Wanted {
   readonly path: string;

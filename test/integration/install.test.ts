@@ -1,8 +1,21 @@
 // Checks the package that the suites have packed and installed. test/release covers the other ways to install it.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type InstalledPackage, installPackage, PACKAGED_FILES } from '../installed-package.ts';
 import { findServerProgram } from '../servers.ts';
 
@@ -21,9 +34,83 @@ it.each(PACKAGED_FILES)('has %s', (file) => {
   expect(existsSync(join(installed.directory, file))).toBe(true);
 });
 
-it('exports the plan engine', async () => {
-  const packaged = await import(join(installed.directory, 'dist/engine/plan.js'));
-  expect(Object.keys(packaged)).toEqual(Object.keys(await import('../../src/engine/plan.ts')));
+describe('a project that depends on the package', () => {
+  const tools = join(import.meta.dirname, '../../node_modules');
+  let project: string;
+  beforeAll(() => {
+    project = mkdtempSync(join(tmpdir(), 'wlt-library-'));
+    mkdirSync(join(project, 'node_modules/@types'), { recursive: true });
+    symlinkSync(installed.directory, join(project, 'node_modules/windlass'));
+    symlinkSync(join(tools, '@types/node'), join(project, 'node_modules/@types/node'));
+    writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
+    return () => rmSync(project, { recursive: true });
+  });
+
+  function runNode(...args: string[]): string {
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' });
+    expect(status, stdout + stderr).toBe(0);
+    return stdout;
+  }
+
+  it.each([
+    ['nodenext', 'nodenext'],
+    ['bundler', 'esnext'],
+  ])("compiles and runs the engine's example with %s resolution", (moduleResolution, module) => {
+    const readme = readFileSync(join(installed.directory, 'src/engine/README.md'), 'utf8');
+    const [, example, output] = /```ts\n(.*?)```.*?\$ node example.ts\n(.*?)```/s.exec(readme)!;
+    writeFileSync(join(project, 'example.ts'), example!);
+    writeFileSync(
+      join(project, 'types.ts'),
+      `import { Plan } from 'windlass/engine';
+       import type { ExecutablePlan } from 'windlass/dist/engine/plan.js';
+       export const built: ExecutablePlan<string> = new Plan<string>().build();
+       // @ts-expect-error
+       new Plan<string>().addPhase('a').addTargets({ id: 'b', payload: 1 });`,
+    );
+    const compilerOptions = {
+      strict: true,
+      skipLibCheck: false,
+      module,
+      moduleResolution,
+      target: 'es2022',
+      lib: ['es2022'],
+      types: ['node'],
+    };
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    rmSync(join(project, 'motd.txt'), { force: true });
+
+    runNode(join(tools, '.bin/tsc'));
+    expect(runNode('example.js')).toBe(output);
+    expect(readFileSync(join(project, 'motd.txt'), 'utf8')).toBe('hello');
+    expect(runNode('example.ts')).toContain('0 will execute, 1 satisfied');
+  });
+
+  it("gets the same objects from the engine's entry and from its files, and every class from the entry", () => {
+    const files = globSync('dist/engine/**/*.js', { cwd: installed.directory, exclude: ['**/library.js'] });
+    const script = `
+      const entry = require('windlass/engine');
+      Promise.all(process.argv.slice(1).map((file) => import('windlass/' + file))).then((modules) => {
+        const all = Object.assign({}, ...modules);
+        const classes = Object.keys(all).filter((name) => String(all[name]).startsWith('class '));
+        console.log([...Object.keys(entry), ...classes].filter((name) => entry[name] !== all[name]));
+      });`;
+    expect(runNode('--input-type=commonjs', '-e', script, ...files)).toBe('[]\n');
+  });
+
+  it('resolves the paths that worked in the releases without `exports`', () => {
+    const { resolve } = createRequire(join(project, 'package.json'));
+    const root = realpathSync(installed.directory);
+    const files = globSync('**', { cwd: root, exclude: ['node_modules', '**/*.d.ts'] }).filter((file) =>
+      statSync(join(root, file)).isFile(),
+    );
+    expect(files).toEqual(expect.arrayContaining(['package.json', 'schemas/stack.json', 'dist/engine/plan.js']));
+    for (const file of files) {
+      expect(resolve(`windlass/${file}`)).toBe(join(root, file));
+      // `require` adds these extensions. The names of the dashboard's scripts change with every build.
+      if (!file.startsWith('dist/dashboard/'))
+        expect(resolve(`windlass/${file.replace(/\.js(on)?$/, '')}`)).toBe(join(root, file));
+    }
+  });
 });
 
 it.each(['windlass.service', 'windlass-once.service', 'windlass-once.timer'])('systemd accepts %s', (unit) => {
