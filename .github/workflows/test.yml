@@ -1,0 +1,48 @@
+name: Test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+    inputs:
+      release:
+        description: Also run the release suite
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  suite:
+    name: ${{ matrix.script }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ matrix.script == 'test:release' && 240 || 75 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        script: [build, test, 'test:slow', 'test:histories', 'test:integration', 'test:release']
+        exclude:
+          - script: ${{ inputs.release && 'none' || 'test:release' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      - name: Load the kernel modules that nested engines need
+        run: sudo modprobe --all overlay br_netfilter vxlan
+
+      - name: Build the Debian machine
+        run: docker build --tag windlass-ci --file .ci/Dockerfile .
+
+      # A job's `container` would get the runner's Docker socket, and that engine cannot see the files of the tests.
+      # Nested engines cannot enable cgroup controllers at the root of a private namespace, which has processes.
+      - name: Run ${{ matrix.script }}
+        env:
+          SCRIPT: ${{ matrix.script }}
+        run: docker run --init --privileged --cgroupns=host --shm-size=2g --env CI windlass-ci npm run "$SCRIPT"
