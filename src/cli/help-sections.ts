@@ -60,7 +60,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
   },
 ];
 
-export const listRowNames = (row: HelpRow): readonly string[] => (typeof row === 'string' ? [row] : row.names);
+const listRowNames = (row: HelpRow): readonly string[] => (typeof row === 'string' ? [row] : row.names);
 
 export const isInSection = (section: HelpSection, name: string): boolean =>
   section.rows.some((row) => listRowNames(row).includes(name));

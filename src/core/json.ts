@@ -37,3 +37,7 @@ export function mapStrings<T>(value: T, replace: (text: string) => string): T {
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, mapStrings(item, replace)])) as T;
 }
+
+/** Unlike `asMap`, this keeps a list, whose keys are its indexes. */
+export const asFields = (value: unknown): Readonly<UnknownMap> =>
+  typeof value === 'object' && value !== null ? (value as UnknownMap) : {};

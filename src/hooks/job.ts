@@ -104,7 +104,7 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
 /** How long to wait for the remaining output of a stopped job. */
 const LOG_DRAIN_MS = 5_000;
 
-export const jobOwner = (stack: string, phase: string, job: string): string => `${stack}/${phase}/${job}`;
+const jobOwner = (stack: string, phase: string, job: string): string => `${stack}/${phase}/${job}`;
 
 /** Stops a job under a separate deadline, because the job's own deadline may have expired. */
 async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promise<void>): Promise<void> {

@@ -102,7 +102,7 @@ export interface StopDecision {
  * Resumes an interrupted run: stops leftover work, restores replica counts, then continues after the last recorded
  * action. A finished run returns its stored result, except that a failed restore is retried.
  */
-export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {}): HookHandle {
+function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {}): HookHandle {
   const session = new HookSession(deps, state, options.signal ?? new AbortController().signal);
   if (state.ended && state.ended.outcome !== 'restoreFailed')
     return {

@@ -3,7 +3,7 @@ import { formatAge } from '../../../src/core/status/format-condition.ts';
 import { clock } from '../api/clock.ts';
 
 /** The controller's time, updated every second. */
-export const useNow = clock.useValue;
+const useNow = clock.useValue;
 
 /** The clock lags slightly, which must not put a new event in the future. */
 const JUST_NOW_MS = 5_000;

@@ -47,7 +47,7 @@ export async function isOwnContainerEngine(client: ApiClient): Promise<boolean> 
   return (await client.send({ method: 'GET', path: `/containers/${id}/json`, accept: [404] })).status === 200;
 }
 
-export async function assertSharedDirectories(client: ApiClient, directories: SharedDirectories): Promise<void> {
+async function assertSharedDirectories(client: ApiClient, directories: SharedDirectories): Promise<void> {
   for (const setting of ['state', 'overlay'] as const) {
     const path = directories[setting];
     if (path === null || !(await differsOnEngine(client, path))) continue;

@@ -18,7 +18,7 @@ import {
   resticCancelledFault,
 } from './output.ts';
 
-export const MIN_RESTIC_VERSION = [0, 18] as const;
+const MIN_RESTIC_VERSION = [0, 18] as const;
 /** Every snapshot contains exactly this file. */
 const PAYLOAD_FILE = 'payload.tar';
 const TAG = 'windlass';

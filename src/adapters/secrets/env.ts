@@ -3,7 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
 
-export const ENV_PREFIX = 'WINDLASS_SECRET_';
+const ENV_PREFIX = 'WINDLASS_SECRET_';
 
 /** These variables unlock the vault, so even the allow list cannot expose them. */
 const FORBIDDEN_VARIABLES = new Set(['WINDLASS_AGE_KEY', 'WINDLASS_VAULT_TOKEN']);

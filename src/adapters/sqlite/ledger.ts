@@ -21,7 +21,7 @@ export const LEDGER_FILE = 'ledger.db';
 const FIRST_SEEN_RETENTION_MS = 90 * 24 * 3_600_000;
 
 /** Never edit or remove a migration. Append a new one for each change. */
-export const LEDGER_SCHEMA: readonly Migration[] = [
+const LEDGER_SCHEMA: readonly Migration[] = [
   {
     what: 'create the initial schema',
     sql: `

@@ -2,7 +2,7 @@
 import { ignoreFault } from '../../core/fault.ts';
 import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
-import type { Condition, ConditionType } from '../../core/status/condition.ts';
+import { type Condition, type ConditionType, findCondition } from '../../core/status/condition.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
 import { isFailure } from '../../core/status/status-events.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -34,9 +34,6 @@ export interface WaitResult {
 }
 
 const MAX_SEARCHED_RUNS = 20;
-
-const findCondition = (conditions: readonly Condition[], wanted: ConditionType): Condition | undefined =>
-  conditions.find(({ type }) => type === wanted);
 
 export class WaitJudge {
   readonly #ctx: OperationContext;

@@ -6,7 +6,7 @@ import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
-import type { Condition, ConditionType } from '../../core/status/condition.ts';
+import { findCondition } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
@@ -15,14 +15,11 @@ import { formatHealthCheck, formatKeptLog } from './fault.ts';
 import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
 
-const findCondition = (status: StackSummary, type: ConditionType): Condition | undefined =>
-  status.conditions.find((condition) => condition.type === type);
-
 /** Returns the message of a service that is down, if Ready is about something else. */
 function describeOutage(status: StackSummary): string {
-  const healthy = findCondition(status, 'Healthy');
+  const healthy = findCondition(status.conditions, 'Healthy');
   const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped';
-  return isDown && healthy.reason !== findCondition(status, 'Ready')?.reason ? healthy.message : '';
+  return isDown && healthy.reason !== findCondition(status.conditions, 'Ready')?.reason ? healthy.message : '';
 }
 
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
@@ -36,14 +33,14 @@ export function formatStatuses(
   const hasNodes = statuses.some(({ node }) => node !== LOCAL_NODE);
   const readyColumn = hasNodes ? 2 : 1;
   const rows = statuses.map((status) => {
-    const ready = findCondition(status, 'Ready');
+    const ready = findCondition(status.conditions, 'Ready');
     return [
       ...(hasNodes ? [status.project, isPseudoStack(status.name) ? '-' : status.node] : [status.name]),
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
       status.revision?.slice(0, 7) ?? '-',
-      findCondition(status, 'Healthy')?.status ?? '-',
-      findCondition(status, 'Drifted')?.status ?? '-',
+      findCondition(status.conditions, 'Healthy')?.status ?? '-',
+      findCondition(status.conditions, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
       ...(hasBackups ? [status.backup?.state ?? (status.hasData ? 'never' : '-')] : []),
       [describeOutage(status), ready?.message].filter(Boolean).join('; '),

@@ -1,9 +1,9 @@
 // Finds the problems that many stacks share: those of the source, the vault and the nodes, and a guarded prune.
 import { type Content, clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
-import { findCondition, OUTAGE_REASONS } from '../../core/notify/stack-findings.ts';
+import { OUTAGE_REASONS } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
 import { FLEET, getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
-import type { Condition } from '../../core/status/condition.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { listNodeStacks, listNodesInUse } from '../../operations/nodes/nodes-in-use.ts';
 import type { Nodes } from '../nodes.ts';
 import type { Observation } from './observation.ts';

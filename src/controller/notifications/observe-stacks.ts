@@ -5,14 +5,13 @@ import {
   type Activity,
   describeStack,
   EVENT_DELAY_MS,
-  findCondition,
   findDriftFinding,
   findServicesFinding,
   findStackFinding,
   type StackFacts,
 } from '../../core/notify/stack-findings.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
-import type { Condition } from '../../core/status/condition.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { isInInventory } from '../../state/inventory.ts';

@@ -14,7 +14,7 @@ import { checkArchivePath } from './safe-path.ts';
 import { findSchemaError } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
-export const GROUP_FORMAT = 'windlass-group';
+const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.

@@ -47,7 +47,7 @@ export interface RetentionDecision {
 }
 
 const DAY_MS = 86_400_000;
-export const SAFETY_RETENTION_MS = 7 * DAY_MS;
+const SAFETY_RETENTION_MS = 7 * DAY_MS;
 
 /** Buckets use UTC, so that retention does not depend on the local time zone. */
 const BUCKETS = {

@@ -1,14 +1,15 @@
 // Relates a server's data directory to mounts and to excluded paths.
+import { posix } from 'node:path';
 import { isWithin } from '../paths.ts';
 import { matchGlob } from '../spec/glob.ts';
 
-/** Returns the innermost of a container's mounts that holds the directory. */
+/** Returns the innermost of a container's mounts that holds the directory. Of two at one target, the later wins. */
 export const findHoldingMount = <Mount extends { readonly target: string }>(
   mounts: readonly Mount[],
   directory: string,
 ): Mount | undefined =>
   mounts
-    .filter(({ target }) => isWithin(directory, target))
+    .filter(({ target }) => isWithin(posix.resolve('/', directory), posix.resolve('/', target)))
     .sort((a, b) => a.target.length - b.target.length)
     .at(-1);
 

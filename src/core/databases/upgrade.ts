@@ -29,15 +29,6 @@ export const dropDigest = (reference: string): string => reference.replace(/@.*$
 export const formatExactImage = ({ reference, id, digest }: ImagePin): string =>
   `${dropDigest(reference)}@${digest && getRepository(digest) === getRepository(reference) ? digest.replace(/^.*@/, '') : id}`;
 
-/** Returns the innermost mount that contains the directory. */
-export const findMountOf = <Mount extends { readonly target: string }>(
-  mounts: readonly Mount[],
-  directory: string,
-): Mount | undefined =>
-  mounts
-    .filter(({ target }) => isWithin(posix.resolve('/', directory), posix.resolve('/', target)))
-    .toSorted((a, b) => b.target.length - a.target.length)[0];
-
 export const isDataMount = ({ type, source, read_only }: ServiceMount): boolean =>
   (type === 'volume' || type === 'bind') && source !== '' && !read_only;
 

@@ -13,7 +13,7 @@ import type { HookPhase } from './phase.ts';
 /** The guards and actions that the interpreter must implement. */
 export const CHART_GUARDS = ['outcome', 'stopped', 'branch', 'restoreFailed', 'ending'] as const;
 export const CHART_ACTIONS = ['setEnding', 'setStop'] as const;
-export const RESTORE_ACTOR = 'restore';
+const RESTORE_ACTOR = 'restore';
 
 export interface CompileInput {
   readonly stack: string;

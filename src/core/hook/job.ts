@@ -58,7 +58,7 @@ export interface HttpJob extends JobCommon {
 export type JobSpec = ContainerJob | ExecJob | HttpJob;
 
 /** Wraps a script in a shell that exits at the first failing command. */
-export const scriptCommand = (script: string): readonly string[] => ['/bin/sh', '-e', '-c', script];
+const scriptCommand = (script: string): readonly string[] => ['/bin/sh', '-e', '-c', script];
 
 export function toHttpCall(call: NonNullable<Declared['http']>): HttpCall {
   return {

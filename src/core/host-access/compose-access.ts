@@ -1,10 +1,10 @@
 // Lists the ways in which a resolved Compose project reaches the host.
 
 import { posix } from 'node:path';
-import { asList } from '../json.ts';
+import { asFields, asList } from '../json.ts';
 import { parseGrant } from './grants.ts';
 import { type Boundary, checkBind, checkPath, type HostAccess, type Reach } from './host-access.ts';
-import { allowKeys, always, applyRules, asMap, type Fields, type Rule, type Rules, unless } from './key-rules.ts';
+import { allowKeys, always, applyRules, type Fields, type Rule, type Rules, unless } from './key-rules.ts';
 
 /** Docker grants these anyway, so `cap_add` only undoes a `cap_drop`. */
 const DEFAULT_CAPABILITIES =
@@ -22,7 +22,7 @@ const shareNamespace = (name: string, grant?: string): Rule =>
   );
 
 const checkHooks: Rule = (hooks) =>
-  asList(hooks).some((hook) => asMap(hook).privileged)
+  asList(hooks).some((hook) => asFields(hook).privileged)
     ? [{ kind: 'privilege', description: 'runs a privileged command' }]
     : [];
 
@@ -33,7 +33,8 @@ const BUILD_RULES: Rules = {
   ...allowKeys(`args dockerfile_inline extra_hosts isolation labels no_cache no_cache_filter platforms provenance pull
     sbom secrets shm_size tags target ulimits`),
   context: checkContext,
-  additional_contexts: (others, boundary) => Object.values(asMap(others)).flatMap((one) => checkContext(one, boundary)),
+  additional_contexts: (others, boundary) =>
+    Object.values(asFields(others)).flatMap((one) => checkContext(one, boundary)),
   dockerfile(file, boundary, { context }) {
     const path = String(file).startsWith('/') ? String(file) : posix.join(String(context), String(file));
     const isReported = checkContext(context, boundary).length > 0;
@@ -48,7 +49,7 @@ const BUILD_RULES: Rules = {
 };
 
 function checkMount(mount: unknown, boundary: Boundary): readonly Reach[] {
-  const { type, source, read_only: isReadOnly, bind } = asMap(mount);
+  const { type, source, read_only: isReadOnly, bind } = asFields(mount);
   if (type === 'bind') return checkBind(source, boundary, isReadOnly === true, bind);
   const isPrivate = type === 'volume' || type === 'tmpfs' || type === 'image';
   return isPrivate ? [] : [{ kind: 'unknown', description: `has a mount of type ${type}` }];
@@ -56,9 +57,9 @@ function checkMount(mount: unknown, boundary: Boundary): readonly Reach[] {
 
 function checkDevice(device: unknown): Reach {
   const [path, ...rest] = typeof device === 'string' ? device.split(':') : [];
-  const { source = path, permissions = rest.find((part) => !part.startsWith('/')) } = asMap(device);
+  const { source = path, permissions = rest.find((part) => !part.startsWith('/')) } = asFields(device);
   const needs = { ...parseGrant('devices', `${source}:rwm`), mode: String(permissions || 'rwm') };
-  return { kind: 'device', description: `uses the device ${asMap(device).source ?? device}`, needs };
+  return { kind: 'device', description: `uses the device ${asFields(device).source ?? device}`, needs };
 }
 
 /** Another driver, such as `cdi`, can hand out any device. */
@@ -69,7 +70,7 @@ function checkDeviceRequests(
 ): readonly Reach[] {
   const isGpu = ({ driver = 'nvidia', capabilities, options }: Fields): boolean =>
     driver === 'nvidia' && !options && [...implied, ...asList(capabilities)].includes('gpu');
-  const needs = asList(requests).map(asMap).every(isGpu) ? parseGrant('devices', 'gpus') : undefined;
+  const needs = asList(requests).map(asFields).every(isGpu) ? parseGrant('devices', 'gpus') : undefined;
   return asList(requests).length > 0 ? [{ kind: 'device', description, needs }] : [];
 }
 
@@ -109,19 +110,22 @@ const SERVICE_RULES: Rules = {
   device_cgroup_rules: unless(/^$/, 'device', (rule) => `may open the devices ${rule}`),
   gpus: (requests) => checkDeviceRequests(requests, "uses the host's GPUs", ['gpu']),
   deploy: (deploy) =>
-    checkDeviceRequests(asMap(asMap(asMap(deploy).resources).reservations).devices, 'reserves devices of the host'),
+    checkDeviceRequests(
+      asFields(asFields(asFields(deploy).resources).reservations).devices,
+      'reserves devices of the host',
+    ),
   // The engine runs the other drivers itself, with the host's sockets, files and credentials.
   logging: (logging, ...rest) =>
     unless(
       /^(?:json-file|local|journald|none)$/,
       'socket',
       (name) => `uses the log driver ${name}`,
-    )(asMap(logging).driver, ...rest),
+    )(asFields(logging).driver, ...rest),
 };
 
 /** Even a folder of the stack counts, because a container's mounts do not show what such a volume leads to. */
 function checkVolumeOptions(options: unknown): readonly Reach[] {
-  const { type, o: flags = '', device } = asMap(options);
+  const { type, o: flags = '', device } = asFields(options);
   const isPlain = /^r?bind(?:,r[ow])?$/.test(String(flags));
   const needs = isPlain ? parseGrant('paths', `${String(device).replaceAll('$$', '$')}:rw`) : undefined;
   if (/(?:^|,)r?bind(?:,|$)/.test(String(flags)))
@@ -158,7 +162,7 @@ const NETWORK_RULES: Rules = {
   ),
   driver: unless(/^(?:bridge|overlay|default)$/, 'device', (name) => `uses the driver ${name}`),
   driver_opts: (options) =>
-    Object.entries(asMap(options)).flatMap(([name, value]) =>
+    Object.entries(asFields(options)).flatMap(([name, value]) =>
       /^(?:parent|com\.docker\.network\.bridge\.name)$/.test(name)
         ? [{ kind: 'device', description: `uses the host's interface ${value}` }]
         : [],
@@ -181,7 +185,7 @@ const SECTIONS: Readonly<Record<string, Rules>> = {
 /** `model` is the output of `docker compose config --format json`, parsed. */
 export const listHostAccess = (model: unknown, boundary: Boundary): readonly HostAccess[] =>
   Object.entries(SECTIONS).flatMap(([section, rules]) =>
-    Object.entries(asMap(asMap(model)[section])).flatMap(([name, definition]) =>
+    Object.entries(asFields(asFields(model)[section])).flatMap(([name, definition]) =>
       applyRules(rules, definition, boundary).map(({ key, ...reach }) => ({
         ...reach,
         user: `${section.slice(0, -1)} ${name}`,

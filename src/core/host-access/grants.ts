@@ -1,7 +1,7 @@
 // `hostAccess.grants`: the single things of the host that a confined stack may use.
 import { posix } from 'node:path';
 
-export const GRANT_KINDS = ['paths', 'devices', 'capabilities', 'namespaces', 'volumes'] as const;
+const GRANT_KINDS = ['paths', 'devices', 'capabilities', 'namespaces', 'volumes'] as const;
 export type GrantKind = (typeof GRANT_KINDS)[number];
 
 /** The grants of one stack, as windlass.yaml writes them. */

@@ -1,13 +1,11 @@
 // Judges the keys of a Compose definition. A key without a rule counts as access, because Compose keeps gaining keys.
-import { asList } from '../json.ts';
+import { asFields, asList } from '../json.ts';
 import type { Grant } from './grants.ts';
 import type { Boundary, Reach } from './host-access.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 export type Rule = (value: unknown, boundary: Boundary, definition: Fields) => readonly Reach[];
 export type Rules = Readonly<Record<string, Rule>>;
-
-export const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
 
 /** Builds the rules of keys that never reach the host, from their names with white space between them. */
 export const allowKeys = (names: string): Rules =>
@@ -40,7 +38,7 @@ export function applyRules(
   definition: unknown,
   boundary: Boundary,
 ): readonly (Reach & { readonly key: string })[] {
-  const fields = asMap(definition);
+  const fields = asFields(definition);
   return Object.entries(fields).flatMap(([key, value]) => {
     if (key.startsWith('x-') || isUnset(value)) return [];
     const rule = Object.hasOwn(rules, key) ? rules[key] : undefined;

@@ -1,7 +1,7 @@
 // Reads a stack's problems from its conditions.
 
 import { getNodeName } from '../state/stack-id.ts';
-import type { Condition, ConditionType, Reason } from '../status/condition.ts';
+import { type Condition, findCondition, type Reason } from '../status/condition.ts';
 import { hasLoopedRecently } from '../status/crashes.ts';
 import { type HealthRecord, OUTAGE_DELAY_MS } from '../status/judge-health.ts';
 import { REJECTION_REASONS } from '../status/rejection.ts';
@@ -38,9 +38,6 @@ export interface Activity {
   /** Whether that is still under way, so that a failure in Ready is an earlier one. */
   readonly isRunning: boolean;
 }
-
-export const findCondition = (conditions: readonly Condition[], type: ConditionType): Condition | undefined =>
-  conditions.find((condition) => condition.type === type);
 
 export const describeStack = (stack: string, summary: string, revision = '') => ({
   stack,

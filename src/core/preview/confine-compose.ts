@@ -2,7 +2,7 @@
 // port can stop it. This check accepts only what it fully understands, and does not rely on the resolver's own walk.
 
 import { posix } from 'node:path';
-import { asList } from '../json.ts';
+import { asFields, asList } from '../json.ts';
 import { evaluateEnvFile, withoutUnset } from '../render/interpolation.ts';
 import { isRemote } from '../spec/load/compose/scan.ts';
 import { notPreviewed } from './not-previewed.ts';
@@ -35,8 +35,7 @@ export interface ComposeInvocation {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
-const expandShort = (value: unknown): Fields => (typeof value === 'object' ? asMap(value) : { path: value });
+const expandShort = (value: unknown): Fields => (typeof value === 'object' ? asFields(value) : { path: value });
 const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 /** The loader's syntax query nests a whole file below an extension key, where Compose follows nothing. */
@@ -91,10 +90,10 @@ class Confinement {
   #checkDocuments(text: string, bases: readonly string[], ancestors: readonly string[]): void {
     for (const document of parseStrictYaml(text)) {
       this.#checkVariables(JSON.stringify(document));
-      const { include, services } = asMap(document);
+      const { include, services } = asFields(document);
       for (const item of asList(include)) this.#checkInclude(expandShort(item), bases, ancestors);
-      for (const service of Object.values(asMap(services)).map(asMap)) {
-        for (const path of locate('extends', asMap(service.extends).file, bases))
+      for (const service of Object.values(asFields(services)).map(asFields)) {
+        for (const path of locate('extends', asFields(service.extends).file, bases))
           this.#checkComposeFile(path, bases, ancestors);
         for (const key of ['env_file', 'label_file'])
           for (const item of asList(service[key]))

@@ -35,7 +35,7 @@ export function toCanonicalModel(output: string, dialect: ComposeDialect): strin
 export const toLaterDialect = (model: RawValue): RawValue =>
   mapServices(model, (service) => mapBinds(service, (bind) => swapCreateHostPath(bind, false)));
 
-export const mapServices = (model: RawValue, change: (service: RawValue) => RawValue): RawValue =>
+const mapServices = (model: RawValue, change: (service: RawValue) => RawValue): RawValue =>
   mapField(model, 'services', (services) =>
     mapEntries(services, (service) => ({ ...service, value: change(service.value) })),
   );

@@ -10,8 +10,8 @@ import {
 import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
-import { asMap, type Fields } from '../host-access/key-rules.ts';
-import { asList } from '../json.ts';
+import type { Fields } from '../host-access/key-rules.ts';
+import { asFields, asList } from '../json.ts';
 import { isStrictlyWithin } from '../paths.ts';
 import type { Sandbox } from '../state/desired.ts';
 import { getProjectName } from '../state/stack-id.ts';
@@ -58,10 +58,10 @@ export interface SandboxedProject extends Required<Pick<Sandbox, 'omitted' | 'im
 }
 
 const without = (fields: unknown, keys: readonly string[]): Fields =>
-  Object.fromEntries(Object.entries(asMap(fields)).filter(([key]) => !keys.includes(key)));
+  Object.fromEntries(Object.entries(asFields(fields)).filter(([key]) => !keys.includes(key)));
 
 const mapFields = (fields: unknown, map: (value: Fields, key: string) => unknown): Fields =>
-  Object.fromEntries(Object.entries(asMap(fields)).map(([key, value]) => [key, map(asMap(value), key)]));
+  Object.fromEntries(Object.entries(asFields(fields)).map(([key, value]) => [key, map(asFields(value), key)]));
 
 /** `text` is the output of `docker compose config`. Whatever `listHostAccess` reports is removed. */
 export const sandboxProject = (text: string, input: SandboxInput): SandboxedProject =>
@@ -214,7 +214,7 @@ class ProjectSandbox {
   #listNetworks(): Fields {
     const { providers, isSwarm } = this.#input;
     // Otherwise Compose would create a default network with outside access for services that list none.
-    return mapFields({ default: {}, ...asMap(this.#model.networks) }, ({ name, external }, key) => {
+    return mapFields({ default: {}, ...asFields(this.#model.networks) }, ({ name, external }, key) => {
       if (providers.some((provider) => String(name).startsWith(`${provider}_`))) return { name, external: true };
       const shared = this.#findShared('networks', key);
       if (shared) return shared;
@@ -238,8 +238,12 @@ class ProjectSandbox {
   #confineService(name: string, declared: Fields, files: Readonly<Record<'configs' | 'secrets', Fields>>): Fields {
     const toModel = (fields: Fields): Fields => ({ services: { [name]: fields } });
     const keepFiles = (fields: unknown, section: keyof typeof files): Fields =>
-      asMap(fields)[section]
-        ? { [section]: asList(asMap(fields)[section]).filter((use) => String(asMap(use).source) in files[section]) }
+      asFields(fields)[section]
+        ? {
+            [section]: asList(asFields(fields)[section]).filter(
+              (use) => String(asFields(use).source) in files[section],
+            ),
+          }
         : {};
     const { build, deploy, image, networks, sysctls, network_mode: mode } = declared;
     const volumes = this.#model.services[name]?.volumes?.map((mount, _index, all) =>
@@ -263,10 +267,10 @@ class ProjectSandbox {
             ),
           }
         : {}),
-      ...(deploy ? { deploy: this.#confineDeploy(asMap(deploy), toModel) } : {}),
+      ...(deploy ? { deploy: this.#confineDeploy(asFields(deploy), toModel) } : {}),
       // A build gets the copy's default name, so that the original's image is not overwritten.
       ...(build
-        ? { build: { ...this.#confineBuild(name, asMap(build), toModel), ...keepFiles(build, 'secrets') } }
+        ? { build: { ...this.#confineBuild(name, asFields(build), toModel), ...keepFiles(build, 'secrets') } }
         : { image: image && (this.#images[normalizeImageTag(String(image))] ?? image) }),
     };
     const { rehearsal, isSwarm } = this.#input;
@@ -308,7 +312,7 @@ class ProjectSandbox {
 }
 
 const mapValues = (fields: unknown, map: (value: string) => string): Fields =>
-  Object.fromEntries(Object.entries(asMap(fields)).map(([key, value]) => [key, map(String(value))]));
+  Object.fromEntries(Object.entries(asFields(fields)).map(([key, value]) => [key, map(String(value))]));
 
 /** A raw socket could send the host frames without having a route to it. */
 function withoutRawSockets({ cap_add: added, cap_drop: dropped }: Fields): Fields {
@@ -317,9 +321,12 @@ function withoutRawSockets({ cap_add: added, cap_drop: dropped }: Fields): Field
 }
 
 function limitMemory(service: Fields, maxBytes: number): Fields {
-  const deploy = asMap(service.deploy);
-  const resources = asMap(deploy.resources);
-  const declared = Number(asMap(resources.limits).memory ?? service.mem_limit);
-  const limits = { ...asMap(resources.limits), memory: String(declared > 0 ? Math.min(declared, maxBytes) : maxBytes) };
+  const deploy = asFields(service.deploy);
+  const resources = asFields(deploy.resources);
+  const declared = Number(asFields(resources.limits).memory ?? service.mem_limit);
+  const limits = {
+    ...asFields(resources.limits),
+    memory: String(declared > 0 ? Math.min(declared, maxBytes) : maxBytes),
+  };
   return { ...without(service, MEMORY_KEYS), deploy: { ...deploy, resources: { limits } } };
 }

@@ -4,7 +4,7 @@
  * Counts the insertions, deletions, substitutions and adjacent swaps between two words. It stops counting above
  * `limit`.
  */
-export function editDistance(from: string, to: string, limit: number): number {
+function editDistance(from: string, to: string, limit: number): number {
   if (Math.abs(from.length - to.length) > limit) return limit + 1;
   let before: number[] = [];
   let last = Array.from({ length: to.length + 1 }, (_, column) => column);

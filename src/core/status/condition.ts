@@ -68,3 +68,6 @@ export interface Condition {
   /** When status or reason last changed. */
   readonly sinceMs: number;
 }
+
+export const findCondition = (conditions: readonly Condition[], type: ConditionType): Condition | undefined =>
+  conditions.find((condition) => condition.type === type);

@@ -52,7 +52,7 @@ export const getDriverConfig = ({ VolumeOptions }: Mount): DriverConfig =>
   (VolumeOptions as { readonly DriverConfig?: DriverConfig } | undefined)?.DriverConfig ?? {};
 
 /** Swarm applies the driver options of a mount only if the node has no volume of that name yet. */
-export function isDeclaredShare(mount: Mount, driverOpts: Readonly<Record<string, string>>): boolean {
+function isDeclaredShare(mount: Mount, driverOpts: Readonly<Record<string, string>>): boolean {
   const describe = ({ device, o = '' }: Readonly<Record<string, string>> = {}): string =>
     `${device} ${/(?:^|,)addr=([^,]*)/.exec(o)?.[1]}`;
   return describe(getDriverConfig(mount).Options) === describe(driverOpts);

@@ -1,10 +1,10 @@
 // Finds the PostgreSQL servers that a deploy would start on the files of another major version, and holds that deploy.
 import { listMounts, type ServiceMount } from '../../core/compose/project.ts';
+import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { POSTGRES } from '../../core/databases/postgres.ts';
 import {
   describeManualUpgrade,
-  findMountOf,
   formatExactImage,
   formatMount,
   formatUpgradeCommand,
@@ -145,7 +145,7 @@ async function compareWithFiles(
     source: '',
     target,
   }));
-  const mount = findMountOf([...listMounts(project, service.name), ...own], dataDirectory);
+  const mount = findHoldingMount([...own, ...listMounts(project, service.name)], dataDirectory);
   return {
     service: service.name,
     from,

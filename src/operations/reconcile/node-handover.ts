@@ -17,7 +17,7 @@ export interface FleetAccess {
 }
 
 /** The `resource` of a handover between nodes. */
-export const NODE_HANDOVER = 'role';
+const NODE_HANDOVER = 'role';
 
 /** A successor counts as deployed once it has an applied record, which it gets after it has stayed healthy. */
 export async function findNodeHandovers(

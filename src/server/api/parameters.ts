@@ -74,7 +74,7 @@ export const required = <Value>(parameter: Parameter<Value | undefined>): Parame
 });
 
 /** Throws USAGE for an unknown, missing or invalid parameter. */
-export function parseValues<Declared extends Parameters>(
+function parseValues<Declared extends Parameters>(
   declared: Declared,
   given: Readonly<Record<string, unknown>>,
   place: 'query parameter' | 'field',

@@ -3,7 +3,7 @@ import { type Static, Type } from 'typebox';
 import { documentHeader, Identifier, mapOf, Name, oneOf, Plain, Port, Service, strict } from './common.ts';
 import { actionDefinition, Hooks } from './hooks.ts';
 
-export const VAR_TYPES = ['string', 'integer', 'number', 'boolean', 'list', 'map'] as const;
+const VAR_TYPES = ['string', 'integer', 'number', 'boolean', 'list', 'map'] as const;
 
 const Var = Type.Object(
   {

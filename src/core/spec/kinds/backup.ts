@@ -55,7 +55,7 @@ export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | nu
 }
 
 /** Reports cron schedules that cannot be parsed or never fire. */
-export function checkBackupSchedules(
+function checkBackupSchedules(
   settings: BackupConfig,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {

@@ -49,7 +49,7 @@ export const Cron = Type.String({
   description: 'a cron expression of five fields such as "0 3 * * *"',
 });
 
-export const Timezone = Type.String({
+const Timezone = Type.String({
   pattern: '^[A-Za-z0-9_+/-]{1,64}$',
   description: 'a time zone such as Europe/Berlin',
 });

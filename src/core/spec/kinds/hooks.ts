@@ -75,7 +75,7 @@ const commonFields = {
   ),
 };
 
-export const RuntimeRef = Type.String({
+const RuntimeRef = Type.String({
   pattern: `^ref\\+(?:${RUNTIME_SCHEMES.join('|')})://[a-z0-9]\\S{0,500}$`,
   description: 'a runtime ref such as "ref+hook://previous"',
 });

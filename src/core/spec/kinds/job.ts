@@ -4,7 +4,7 @@ import { parseJobMount } from '../../hook/mount.ts';
 import { Duration, documentHeader, Name, oneOf, Service, scheduleOf, strict, Timeout, WITHOUT_NUL } from './common.ts';
 import { Call, Command, checkHookCommand, checkHookUrl, Environment, hasTemplate } from './hooks.ts';
 
-export const CONTEXTS = ['container', 'exec', 'http'] as const;
+const CONTEXTS = ['container', 'exec', 'http'] as const;
 
 const DeletePolicy = oneOf(['before-creation', 'succeeded', 'failed'], {
   description: 'one of before-creation, succeeded, failed',

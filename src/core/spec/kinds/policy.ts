@@ -7,12 +7,12 @@ export const RULED_OPERATIONS = ['deploy', 'restore', 'recover', 'clone', 'move'
 export type RuledOperation = (typeof RULED_OPERATIONS)[number];
 
 /** The name is also used in allowed_signers, so it cannot contain spaces, quotes, commas, `*`, `?` or `!`. */
-export const Principal = Type.String({
+const Principal = Type.String({
   pattern: '^[a-z0-9][a-z0-9._@+-]{0,99}$',
   description: 'the name of a principal: lower-case letters, digits and `._@+-`, starting with a letter or digit',
 });
 
-export const FleetId = Type.String({ pattern: '^[0-9a-zA-Z-]{8,64}$', description: 'the id of the fleet' });
+const FleetId = Type.String({ pattern: '^[0-9a-zA-Z-]{8,64}$', description: 'the id of the fleet' });
 
 const Armored = Type.String({
   pattern: '^-----BEGIN PGP PUBLIC KEY BLOCK-----\\r?\\n',

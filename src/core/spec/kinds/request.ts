@@ -4,7 +4,7 @@ import { formatStackId, getProjectName } from '../../state/stack-id.ts';
 import { documentHeader, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './common.ts';
 
 /** Only one format is allowed, UTC with whole seconds, so that a time in a signed file is unambiguous. */
-export const Instant = Type.String({
+const Instant = Type.String({
   pattern: '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$',
   description: 'a time in UTC such as 2026-12-01T00:00:00Z',
 });

@@ -49,7 +49,7 @@ function checkSchema(kind: Kind, parsed: Parsed): Diagnostic[] {
 }
 
 /** Calls `visit` for every string of a document, with its path. */
-export function forEachString(value: unknown, visit: (text: string, path: Path) => void, path: Path = []): void {
+function forEachString(value: unknown, visit: (text: string, path: Path) => void, path: Path = []): void {
   if (typeof value === 'string') visit(value, path);
   else if (Array.isArray(value))
     for (const [index, item] of value.entries()) forEachString(item, visit, [...path, index]);

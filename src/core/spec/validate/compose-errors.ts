@@ -1,5 +1,6 @@
 // Maps Compose's error messages, which have no line numbers, to keys in the file. Unrecognized messages yield null.
 
+import { asFields } from '../../json.ts';
 import { findClosestMatch } from '../suggest.ts';
 import type { Parsed, Path } from '../yaml.ts';
 
@@ -69,8 +70,8 @@ function parseKeyPath(path: string): Path {
 
 /** Finds the first matching value under `key` in any service. The key may hold a list or a single value. */
 function findInServices(root: unknown, key: string, matches: (text: string) => boolean): Path | null {
-  for (const [name, service] of Object.entries(asMap(asMap(root)['services']))) {
-    const value = asMap(service)[key];
+  for (const [name, service] of Object.entries(asFields(asFields(root)['services']))) {
+    const value = asFields(service)[key];
     const list = Array.isArray(value) ? value : [value];
     const index = list.findIndex((item) => {
       const texts = typeof item === 'object' && item !== null ? Object.values(item) : [item];
@@ -81,12 +82,9 @@ function findInServices(root: unknown, key: string, matches: (text: string) => b
   return null;
 }
 
-const asMap = (value: unknown): Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
-
 function hasPath(value: unknown, [key, ...rest]: Path): boolean {
   if (key === undefined) return true;
-  return Object.hasOwn(asMap(value), key) && hasPath(asMap(value)[key], rest);
+  return Object.hasOwn(asFields(value), key) && hasPath(asFields(value)[key], rest);
 }
 
 /** Returns the path of the key that a Compose error refers to, or null if it is not in this file. */

@@ -23,7 +23,7 @@ export function describePolicyRule(rule: PolicyRule): string {
 }
 
 /** Lists a principal's keys as `ssh SHA256:…` or `openpgp FINGERPRINT`. */
-export function describePrincipalKeys(policy: Policy, principal: string): readonly string[] {
+function describePrincipalKeys(policy: Policy, principal: string): readonly string[] {
   const ssh = (policy.principals[principal]?.ssh ?? []).map((line) => `ssh ${parseKeyLine(line).fingerprint}`);
   const openpgp = listOpenPgpKeys(policy, principal).flatMap((armored) =>
     readKeyring(Buffer.from(armored, 'latin1')).blocks.map(

@@ -1,7 +1,7 @@
 // Matches case-sensitive OpenSSH patterns: `*`, `?`, and lists with `!` negation.
 
 /** Matches the whole text in O(text × pattern) time, without exponential backtracking. */
-export function matchesSshPattern(text: string, pattern: string): boolean {
+function matchesSshPattern(text: string, pattern: string): boolean {
   let textIndex = 0;
   let patternIndex = 0;
   let starIndex = -1;

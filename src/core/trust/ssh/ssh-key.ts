@@ -45,7 +45,7 @@ const USER_PRESENT = 0x01;
 const USER_VERIFIED = 0x04;
 
 /** Reports whether the type is supported. Other types are refused as unsupported rather than malformed. */
-export function isKnownKeyType(type: string): boolean {
+function isKnownKeyType(type: string): boolean {
   return type === 'ssh-rsa' || ED25519_TYPES.has(type) || Object.hasOwn(CURVES, type);
 }
 

@@ -4,7 +4,7 @@
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
-import { asList } from '../../../core/json.ts';
+import { asFields, asList } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
@@ -77,10 +77,9 @@ interface ServicePart extends Scope {
   readonly place: (...path: Path) => Place;
 }
 
-const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
 /** Compose accepts a string in place of a map with only this key. */
 const expandShort = (value: unknown, key: string): Fields =>
-  typeof value === 'string' ? { [key]: value } : asMap(value);
+  typeof value === 'string' ? { [key]: value } : asFields(value);
 const trace = (value: unknown, { lookup }: Scope): string =>
   typeof value === 'object' ? '' : interpolate(String(value ?? ''), lookup);
 const expand = (value: unknown, scope: Scope): string => withoutUnset(trace(value, scope));
@@ -118,7 +117,7 @@ class InputWalker {
       for (const part of parts) {
         const { profiles, depends_on: dependencies } = part.fields;
         for (const profile of asList(profiles)) added.add(expand(profile, part));
-        for (const other of Array.isArray(dependencies) ? dependencies : Object.keys(asMap(dependencies)))
+        for (const other of Array.isArray(dependencies) ? dependencies : Object.keys(asFields(dependencies)))
           names.add(expand(other, part));
       }
     }
@@ -222,29 +221,29 @@ class InputWalker {
     const parsed = await parseComposeFile(this.#resolution, path, text);
     this.#documents.set(path, parsed);
     for (const { value } of parsed)
-      for (const name of Object.keys(asMap(asMap(value).services))) this.#resolution.publicNames.add(name);
+      for (const name of Object.keys(asFields(asFields(value).services))) this.#resolution.publicNames.add(name);
     return parsed;
   }
 
   /** `ancestors` are the including files. The walk stops at a cycle, which Compose reports. */
   async #visitProject(documents: readonly Parsed[], scope: Scope, ancestors: readonly string[]): Promise<void> {
     for (const document of documents) {
-      const { include, services, volumes } = asMap(document.value);
+      const { include, services, volumes } = asFields(document.value);
       this.#resolution.sources.addDocument(document);
       for (const [index, item] of asList(include).entries())
         await this.#visitInclude(item, document.place(['include', index]), scope, ancestors);
-      for (const name of Object.keys(asMap(services))) {
+      for (const name of Object.keys(asFields(services))) {
         const parts = await this.#listParts(document, name, scope, new Set());
         this.#services.set(name, [...(this.#services.get(name) ?? []), ...parts]);
         for (const parent of parts.slice(0, -1).reverse())
           this.#resolution.sources.addParent(name, parent.document, parent.name);
       }
       for (const kind of ['configs', 'secrets', 'volumes', 'networks'])
-        for (const [key, fields] of Object.entries(asMap(asMap(document.value)[kind])))
-          this.#definitions.set(`${kind}.${key}`, { fields: asMap(fields), lookup: scope.lookup });
-      for (const [key, volume] of Object.entries(asMap(volumes)))
+        for (const [key, fields] of Object.entries(asFields(asFields(document.value)[kind])))
+          this.#definitions.set(`${kind}.${key}`, { fields: asFields(fields), lookup: scope.lookup });
+      for (const [key, volume] of Object.entries(asFields(volumes)))
         this.#traceSource(
-          trace(asMap(asMap(volume).driver_opts).device, scope),
+          trace(asFields(asFields(volume).driver_opts).device, scope),
           key,
           scope,
           document.place(['volumes', key]),
@@ -255,7 +254,7 @@ class InputWalker {
   async #visitInclude(item: unknown, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
     const include = readInclude(item);
     // Of two spellings of one key, Compose may take either, so the file that it reads is unknown.
-    const isAmbiguous = Object.keys(include).length < Object.keys(asMap(item)).length;
+    const isAmbiguous = Object.keys(include).length < Object.keys(asFields(item)).length;
     this.#hasRemoteFiles ||= isAmbiguous;
     this.#mayFetch ||= isAmbiguous;
     const paths = asList(include.path)
@@ -276,7 +275,7 @@ class InputWalker {
 
   /** The services that a service extends, then the service itself. */
   async #listParts(document: Parsed, name: string, scope: Scope, visited: Set<Fields>): Promise<ServicePart[]> {
-    const fields = asMap(asMap(asMap(document.value).services)[name]);
+    const fields = asFields(asFields(asFields(document.value).services)[name]);
     if (visited.has(fields)) return [];
     visited.add(fields);
     const place = (...path: Path): Place => document.place(['services', name, ...path]);
@@ -288,7 +287,7 @@ class InputWalker {
       for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
         inherited.push(...(await this.#listParts(parent, expand(service, scope), parentScope, visited)));
     }
-    const hasParent = inherited.some((part) => part.name in asMap(asMap(part.document.value).services));
+    const hasParent = inherited.some((part) => part.name in asFields(asFields(part.document.value).services));
     return [...inherited, { ...scope, document, name, fields, place, hasParent }];
   }
 
@@ -328,7 +327,7 @@ class InputWalker {
       const [source = '', target = ''] =
         typeof item === 'string'
           ? trace(item, part).split(':')
-          : [trace(asMap(item).source, part), trace(asMap(item).target, part)];
+          : [trace(asFields(item).source, part), trace(asFields(item).target, part)];
       this.#traceSource(source, withoutUnset(target), part, part.place('volumes', index));
     }
   }

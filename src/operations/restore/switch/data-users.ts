@@ -63,7 +63,7 @@ export async function findDataReach(
   return reach;
 }
 
-export const mountsData = (reach: DataReach, { mounts }: ObservedContainer): boolean =>
+const mountsData = (reach: DataReach, { mounts }: ObservedContainer): boolean =>
   mounts.some(({ kind, name, source }) => (kind === 'volume' ? reach.volumes.has(name) : reachesPath(reach, source)));
 
 export const declaresData = (reach: DataReach, { services }: Desired): boolean =>

@@ -20,7 +20,7 @@ const SOCKET_FOLDERS = ['/run/postgresql', '/var/run/postgresql', '/tmp'];
 const LOG_LINES = 10;
 
 /** Besides the network, a client could use a socket in a shared mount. So the data is all that the server can write to. */
-export const isolateServer = (model: Model, upgrade: DatabaseUpgrade, role: Role): Model =>
+const isolateServer = (model: Model, upgrade: DatabaseUpgrade, role: Role): Model =>
   editModel(model, (project) => {
     const service = project.services[upgrade.service] ?? {};
     const [data, { mount: target }] =

@@ -1,7 +1,8 @@
 // Plans where an upgrade reads the old files and puts the new ones, and refuses a layout in which that would harm other data.
 import { dirname, join, relative } from 'node:path';
 import { listMounts } from '../../../core/compose/project.ts';
-import { findMountOf, formatExactImage } from '../../../core/databases/upgrade.ts';
+import { findHoldingMount } from '../../../core/databases/data-directory.ts';
+import { formatExactImage } from '../../../core/databases/upgrade.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { formatSize } from '../../../core/size.ts';
@@ -59,14 +60,16 @@ export async function planReplacement(
   if (!server?.mount || !applied || to < from) throw createHoldFault(ctx.deps, evaluated, change);
   const { mount } = server;
   const old = await inspectLiveServer(ctx, evaluated, service, signal);
-  const oldMount = findMountOf(
+  const oldMount = findHoldingMount(
     old.container.mounts.map((other) => ({ ...other, target: other.destination })),
     old.dataDirectory,
   );
   if (oldMount?.kind !== 'volume' && oldMount?.kind !== 'bind')
     throw refuseUpgrade(service, `${old.dataDirectory} is in no volume or folder`);
   const deployed = await (await loadDeployedSubject(ctx, applied, signal)).resolved.project(signal);
-  if ([mount, findMountOf(listMounts(deployed, service), old.dataDirectory)].some((other) => other?.volume?.subpath))
+  if (
+    [mount, findHoldingMount(listMounts(deployed, service), old.dataDirectory)].some((other) => other?.volume?.subpath)
+  )
     throw refuseUpgrade(service, 'its volume is mounted with a `subpath`');
 
   const tree = getTreeDir(ctx.deps.settings.stateDir, name);
