@@ -27,13 +27,31 @@ const isSigning = ({ path }: Command): boolean =>
 const listFlags = (flags: Readonly<Record<string, Flag>> = {}): Row[] =>
   Object.entries(flags).map(([name, flag]) => [`--${name}`, formatFlag(name, flag), flag.help]);
 
-const FLAG_GROUPS = [
+const listSentences = ({ details }: Command): Row[] => details?.split(/(?<=\.)\s+/).map((sentence) => [sentence]) ?? [];
+
+/** The flags that all commands of a family take, and the sentences that they repeat, stand once. */
+const FAMILIES = [
   {
-    title: 'Request flags',
+    title: 'Creating a request',
     commands: COMMANDS.filter((command) => command.path[0] === 'request' && !isSigning(command)),
   },
-  { title: 'Signing flags', commands: COMMANDS.filter(isSigning) },
-].map((group) => ({ ...group, rows: findSharedRows(group.commands.map(({ flags }) => listFlags(flags))) }));
+  { title: 'Signing', commands: COMMANDS.filter(isSigning) },
+].map(({ title, commands }) => ({
+  title,
+  commands,
+  flags: findSharedRows(
+    commands.map(({ flags }) => listFlags(flags)),
+    commands.length,
+  ),
+  sentences: findSharedRows(commands.map(listSentences)),
+}));
+
+const findFamily = (command: Command) => FAMILIES.find(({ commands }) => commands.includes(command));
+
+const listFlagsBeyondFamily = (command: Command): Row[] =>
+  listFlags(command.flags).filter((row) => !hasRow(findFamily(command)?.flags ?? [], row));
+
+const SHARED_FLAGS = findSharedRows(COMMANDS.map(listFlagsBeyondFamily));
 
 const findSectionTitle = ({ path }: Command): string =>
   HELP_SECTIONS.find((section) => isInSection(section, path[0] ?? ''))?.title ?? OTHER_TITLE;
@@ -48,16 +66,19 @@ export function renderCommands(): string[] {
     'Results go to standard output; progress and errors go to standard error. Commands accept `-o json` unless noted. `windlass COMMAND --help` shows an example of each.',
     table(
       ['Task', 'Commands'],
-      sections.map(({ title, commands }) => [
-        title,
-        commands.map(({ path }) => linkToHeading(path.join(' '))).join(', '),
-      ]),
+      sections.map(({ title, commands }) => [title, renderIndex(commands)]),
     ),
     '## Global flags',
     renderFlags(listFlags(GLOBAL_FLAGS)),
     '## Shared flags',
-    'Each command below lists the ones that it takes.',
-    ...FLAG_GROUPS.flatMap(({ title, rows }) => [`### ${title}`, renderFlags(rows)]),
+    'A command takes these if its usage line shows them.',
+    renderFlags(SHARED_FLAGS),
+    ...FAMILIES.flatMap(({ title, commands, sentences, flags }) => [
+      `## ${title}`,
+      `This applies to ${commands.map(({ path }) => code(path.join(' '))).join(', ')}.`,
+      escapeText(sentences.join(' ')),
+      renderFlags(flags),
+    ]),
     '## Exit codes',
     table(['Code', 'Meaning'], Object.entries(EXIT_MEANINGS)),
     ...sections.flatMap(({ title, commands }) => [`## ${title}`, ...commands.flatMap(renderCommand)]),
@@ -67,23 +88,36 @@ export function renderCommands(): string[] {
 const renderFlags = (rows: readonly Row[]): string =>
   rows.map(([, usage = '', help = '']) => `- ${code(usage)}: ${escapeText(help)}`).join('\n');
 
+/** Subcommands follow each other, so one link leads to all of them. */
+const renderIndex = (commands: readonly Command[]): string =>
+  commands
+    .filter(({ path }, index) => path[0] !== commands[index - 1]?.path[0])
+    .map(({ path }) => `[${path[0]}](#${path.join('-')})`)
+    .join(', ');
+
 function renderCommand(command: Command): string[] {
-  const { path, summary, details, aliases, outputs, flags } = command;
-  const group = FLAG_GROUPS.find(({ commands }) => commands.includes(command));
-  const { shared, own = [] } = Object.groupBy(listFlags(flags), (row) =>
-    hasRow(group?.rows ?? [], row) ? 'shared' : 'own',
+  const { path, summary, aliases, outputs } = command;
+  const family = findFamily(command);
+  const { shared = [], own = [] } = Object.groupBy(listFlagsBeyondFamily(command), (row) =>
+    hasRow(SHARED_FLAGS, row) ? 'shared' : 'own',
   );
+  const options = shared
+    .filter(([name]) => !command.usage.includes(name))
+    .map(([, flag = '']) => `[${flag.replace(/^-\w, /, '')}]`);
+  const usage = [formatUsage(command), ...options].join(' ');
   const sentences = [
     `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`,
-    details,
+    ...listSentences(command)
+      .filter((row) => !hasRow(family?.sentences ?? [], row))
+      .flat(),
     aliases && `Alias: ${aliases.map(code).join(', ')}.`,
     outputs && (outputs.length === 0 ? 'Does not accept `-o`.' : `\`-o\` takes ${outputs.map(code).join(' or ')}.`),
+    family && `See also ${linkToHeading(family.title)}.`,
   ];
   return [
     `### ${path.join(' ')}`,
-    code(`windlass ${formatUsage(command)}`),
+    usage === path.join(' ') ? '' : code(`windlass ${usage}`),
     escapeText(sentences.filter(Boolean).join(' ')),
     renderFlags(own),
-    group && shared ? `${linkToHeading(group.title)}: ${shared.map(([name]) => code(name)).join(', ')}.` : '',
   ];
 }

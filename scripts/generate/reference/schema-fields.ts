@@ -36,11 +36,14 @@ const formatValue = (value: unknown): string =>
   code(typeof value === 'string' && value !== '' ? value : JSON.stringify(value));
 
 function describeType(schema: Schema): string {
-  if (schema.$ref) return '[action](#hook-actions)';
+  if (schema.$ref) return '[actions](#hook-actions)';
   if (schema.const !== undefined) return formatValue(schema.const);
   if (schema.enum) return schema.enum.map(formatValue).join(', ');
   if (schema.anyOf) return [...new Set(schema.anyOf.map(describeType))].join(' or ');
-  if (schema.items) return `list of ${describeType(schema.items)}`;
+  if (schema.items)
+    return `list of ${describeType(schema.items)}`
+      .replace(/^list of (string|map)$/, 'list')
+      .replace(/^list of (name|integer)$/, '$&s');
   return findFormat(schema) ?? (schema.type === 'object' ? 'map' : (schema.type ?? 'any'));
 }
 

@@ -4,7 +4,7 @@ import { API_VERSION, KINDS, type Kind } from '../../../src/core/spec/kinds/regi
 import { ENVIRONMENT } from './environment.ts';
 import { code, linkToHeading, table } from './markdown.ts';
 import { type Field, FORMATS, listFields, type Schema } from './schema-fields.ts';
-import { ACTION_NOTES, ACTION_OPTION_NOTES, COLLAPSED_KEYS, NOTES, type Notes } from './setting-notes.ts';
+import { ACTION_NOTES, ACTION_OPTION_NOTES, COLLAPSED_KEYS, NOTES, type Notes, SECTION } from './setting-notes.ts';
 import { findSharedRows, hasRow, type Row } from './shared-rows.ts';
 
 const REQUEST_KINDS: readonly Kind[] = ['Restore', 'Recover', 'Clone', 'Move', 'Purge', 'Upgrade'];
@@ -18,7 +18,7 @@ export function renderSettings(): string[] {
     '# Settings',
     ['windlass.yaml', 'Environment', ...fleetKinds, 'Request keys', 'Hook actions'].map(linkToHeading).join(' · '),
     `Every document starts with \`apiVersion: ${API_VERSION}\` and its \`kind\`. \`windlass schema KIND\` prints its JSON Schema.`,
-    'In a key, `[]` stands for a list item and `*` for a name that you choose. A nested key is required only if its parent is present.',
+    'In a key, `[]` stands for a list item and `*` for a name that you choose. A nested key is required only if its parent is present. Values are strings unless noted, and a key described with "whether" takes `true` or `false`. A key that ends in `File` takes the path of a file with the described content.',
     table(
       ['Type', 'Format'],
       Object.entries(FORMATS).map(([name, { description = '' }]) => [name, description]),
@@ -34,17 +34,22 @@ export function renderSettings(): string[] {
     ),
     ...fleetKinds.flatMap((kind) => [`## ${kind}`, (KINDS[kind] as Schema).description ?? '', renderKind(kind)]),
     '## Request keys',
-    'Each kind of request above lists the ones that it takes.',
+    'Each kind above lists the ones that it takes. The full ID of an archive has 64 lower-case hex digits; names, tags and short IDs are not accepted.',
     renderRows(listRequestRows()),
     ...renderActions(),
   ];
 }
 
-const renderRows = (rows: readonly Row[]): string =>
-  table(
-    ['Key', 'Type', 'Default', 'Description'],
-    rows.map(([path, ...cells]) => [code(path), ...cells]),
-  );
+/** Neighbouring keys with the same description share a row. */
+function renderRows(rows: readonly Row[]): string {
+  const merged: [keys: string, description: string][] = [];
+  for (const [path, description = ''] of rows) {
+    const last = merged.at(-1);
+    if (last?.[1] === description) last[0] += `, ${code(path)}`;
+    else merged.push([code(path), description]);
+  }
+  return table(['Key', 'Description'], merged);
+}
 
 const listRequestRows = (): Row[] => findSharedRows(REQUEST_KINDS.map(listRows));
 
@@ -65,8 +70,7 @@ function renderKind(kind: Kind): string {
       listStackRows((path) => path.replace(/^backup\./, '')),
       'These keys are as in a [Stack](#stack) or its `backup`',
     );
-  if (REQUEST_KINDS.includes(kind))
-    return renderOwnRows(rows, listRequestRows(), 'It also takes these [request keys](#request-keys)');
+  if (REQUEST_KINDS.includes(kind)) return renderOwnRows(rows, listRequestRows(), 'Further [keys](#request-keys)');
   return renderRows(rows);
 }
 
@@ -93,7 +97,7 @@ function renderActions(): string[] {
   const isOption = ({ path }: Field): boolean =>
     specific.filter((fields) => fields.some((field) => field.path === path)).length > 1;
   const withoutOptions = specific.filter((fields) => !fields.some(isOption)).map(([verb]) => code(verb?.path ?? ''));
-  const verbs = specific.flat().filter((field) => !isOption(field));
+  const verbs = specific.flat().filter((field) => !isOption(field) && !isBelow(field.path, ['http']));
   return [
     '## Hook actions',
     `The phases are ${listFields(Hooks as Schema)
@@ -117,9 +121,25 @@ function renderActions(): string[] {
 function toRows(fields: readonly Field[], notes: Notes): Row[] {
   const stale = Object.keys(notes).filter((key) => !fields.some(({ path }) => path === key));
   if (stale.length > 0) throw new Error(`setting-notes.ts describes unknown keys: ${stale.join(', ')}`);
-  return fields.map(({ path, type, fallback, description }): Row => {
-    const note = notes[path] ?? description;
-    if (note === '') throw new Error(`${path} has no description; add one to its schema or to setting-notes.ts`);
-    return [path, type, ...(typeof note === 'string' ? [fallback, note] : [code(note[1]), note[0]])];
+  return fields.flatMap((field): Row[] => {
+    const note = notes[field.path] ?? field.description;
+    if (note === SECTION) return [];
+    if (note === '') throw new Error(`${field.path} has no description; add one to its schema or to setting-notes.ts`);
+    const [description, fallback] = typeof note === 'string' ? [note, field.fallback] : [note[0], code(note[1])];
+    const isParent = ['map', 'list'].includes(field.type) && fields.some(({ path }) => isBelow(path, [field.path]));
+    const facts = [
+      isParent || impliesType(description, field.type) ? '' : field.type,
+      fallback.replace(/^`/, 'default `'),
+    ].filter(Boolean);
+    return [[field.path, facts.length === 0 ? description : `${description} (${facts.join('; ')})`]];
   });
+}
+
+/** Returns whether the description or the page's introduction already gives the type, or all of its values. */
+function impliesType(description: string, type: string): boolean {
+  if (type === 'string' || type === 'cron or map') return true;
+  if (type === 'boolean') return description.startsWith('whether ');
+  if (type === 'integer') return description.startsWith('the number of ');
+  if (type === 'map' || type === 'list') return description.startsWith(`a ${type} `);
+  return type.startsWith('`') && type.split(', ').every((value) => description.includes(value));
 }
