@@ -2,7 +2,7 @@
 // change.
 import { getErrorMessage } from '../fault.ts';
 import type { Outcome } from './outcome.ts';
-import { parseSchedule } from './schedule.ts';
+import { parseSchedule, validateSchedule } from './schedule.ts';
 
 export interface DeployWindow {
   /** The cron expression for the times at which the window opens. */
@@ -35,7 +35,8 @@ export function validateWindow(window: DeployWindow): string | null {
   if (!isTimezone(window.timezone)) return `unknown time zone '${window.timezone}'`;
   try {
     parseSchedule(window.allow ?? window.deny ?? '', window.timezone);
-    return null;
+    // A freeze that never begins protects nothing, whereas a window that never opens leaves all deploys to `apply`.
+    return window.deny === undefined ? null : validateSchedule(window.deny);
   } catch (error) {
     return getErrorMessage(error).replace(/^CronPattern: /, '');
   }

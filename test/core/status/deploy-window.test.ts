@@ -114,7 +114,10 @@ describe('freezes', () => {
     });
   });
 
-  it.each([{}, { allow: '0 0 * * *', deny: '0 0 * * *' }, { deny: '99 0 * * *' }])('rejects %j', (start) => {
-    expect(validateWindow({ ...start, ...hours(1) })).not.toBeNull();
-  });
+  it.each([{}, { allow: '0 0 * * *', deny: '0 0 * * *' }, { deny: '99 0 * * *' }, { deny: '0 0 31 11 *' }])(
+    'rejects %j',
+    (start) => {
+      expect(validateWindow({ ...start, ...hours(1) })).not.toBeNull();
+    },
+  );
 });
