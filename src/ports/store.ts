@@ -5,6 +5,9 @@ import type { Condition } from '../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../core/status/event.ts';
 import type { Written } from './files.ts';
 
+/** A `disk` write is fsynced before it returns. A `soon` write survives a process crash, but maybe not a power loss. */
+export type Durability = 'disk' | 'soon';
+
 /** Records the start or end of one step for one target of a plan. */
 export interface JournalEntry {
   readonly run: string;
@@ -99,7 +102,8 @@ export type KeySelection = { readonly key: string } | { readonly below: string }
 /** Adds small untyped JSON values by key. Only `State` uses this interface; all other code gets a `Store`. */
 export interface StateStore extends Store {
   value(key: string): unknown;
-  putValue(key: string, value: unknown): void;
+  /** The default is `disk`. */
+  putValue(key: string, value: unknown, durability?: Durability): void;
   deleteValue(key: string): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
   /** Lists the keys of `values`, without reading the values. */

@@ -55,6 +55,7 @@ export class ControllerLease implements LeaseGuard {
 
   #writeHeartbeat(sinceMs: number): void {
     const { state, clock, settings } = this.#deps;
-    state.controller.heartbeat.put({ owner: settings.owner, sinceMs, beatMs: clock.nowMs() });
+    // An fsync would block the process for as long as a restore keeps the disk busy.
+    state.controller.heartbeat.put({ owner: settings.owner, sinceMs, beatMs: clock.nowMs() }, 'soon');
   }
 }

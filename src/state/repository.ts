@@ -1,5 +1,5 @@
 // Typed views of the store's JSON values: a family of keys with one prefix, or a single key.
-import type { StateStore } from '../ports/store.ts';
+import type { Durability, StateStore } from '../ports/store.ts';
 
 export type ValueStore = Pick<StateStore, 'value' | 'values' | 'valueKeys' | 'putValue' | 'deleteValue'>;
 
@@ -19,8 +19,8 @@ export class Repository<T> {
     return (this.#store.value(this.toKey(id)) as T | undefined) ?? null;
   }
 
-  put(id: string, value: T): void {
-    this.#store.putValue(this.toKey(id), value);
+  put(id: string, value: T, durability?: Durability): void {
+    this.#store.putValue(this.toKey(id), value, durability);
   }
 
   delete(id: string): void {
@@ -66,8 +66,8 @@ export class SingleValue<T> {
     return (this.#store.value(this.key) as T | undefined) ?? null;
   }
 
-  put(value: T): void {
-    this.#store.putValue(this.key, value);
+  put(value: T, durability?: Durability): void {
+    this.#store.putValue(this.key, value, durability);
   }
 
   delete(): void {

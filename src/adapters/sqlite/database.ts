@@ -1,7 +1,9 @@
 // Opens, checks and migrates a SQLite file that several processes share. It never deletes or repairs a damaged file.
+
 import { chmodSync, closeSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type SQLOutputValue } from 'node:sqlite';
+import type { Durability } from '../../ports/store.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { createCorruptFault, createTooNewFault, getSqliteCode, SQLITE, withSqliteFaults } from './sqlite-fault.ts';
 
@@ -9,9 +11,6 @@ export interface Migration {
   readonly what: string;
   readonly sql: string;
 }
-
-/** A `disk` write is fsynced before it returns. A `soon` write survives a process crash, but maybe not a power loss. */
-export type Durability = 'disk' | 'soon';
 
 export type Row = Record<string, SQLOutputValue>;
 

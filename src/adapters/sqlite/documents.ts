@@ -1,6 +1,7 @@
 // A table with one JSON document per stack. Reads are cached until another process writes; unchanged writes are
 // skipped.
-import type { Database, Durability } from './database.ts';
+import type { Durability } from '../../ports/store.ts';
+import type { Database } from './database.ts';
 import type { DocumentTable } from './schema.ts';
 
 interface CacheEntry<T> {

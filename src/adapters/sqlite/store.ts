@@ -1,11 +1,12 @@
 // The Store port on SQLite. The controller and concurrent CLI commands share one file, `windlass.db`.
+
 import type { Applied, Attempt, Hold } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
-import type { JournalEntry, Lease, StateStore } from '../../ports/store.ts';
-import { type Durability, openDatabase, type Row } from './database.ts';
+import type { Durability, JournalEntry, Lease, StateStore } from '../../ports/store.ts';
+import { openDatabase, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
 
@@ -282,11 +283,11 @@ export function openStore(input: StoreInput): StateStore {
       const row = selectValue.get(key);
       return row === undefined ? undefined : JSON.parse(String(row['body']));
     },
-    putValue(key, value) {
+    putValue(key, value, durability = 'disk') {
       if (value === undefined) throw new TypeError(`cannot store ${key}: undefined is not JSON`);
       const body = JSON.stringify(value);
       if (selectValue.get(key)?.['body'] === body) return;
-      database.write('disk', () => upsertValue.run(key, body));
+      database.write(durability, () => upsertValue.run(key, body));
     },
     deleteValue(key) {
       if (selectValue.get(key) === undefined) return;

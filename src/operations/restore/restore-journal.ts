@@ -2,6 +2,7 @@
 
 import { formatItemName } from '../../core/request/item-name.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
+import type { Durability } from '../../ports/store.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
@@ -32,9 +33,9 @@ export class RestoreJournal {
   }
 
   /** A change that cannot be stored is not applied, so that a rollback acts only on what a crash would leave. */
-  save(change: Partial<RestoreRecord>): void {
+  save(change: Partial<RestoreRecord>, durability?: Durability): void {
     const record = { ...this.#record, ...change };
-    this.ctx.deps.state.request.restores.put(record.id, record);
+    this.ctx.deps.state.request.restores.put(record.id, record, durability);
     this.#record = record;
   }
 
@@ -42,7 +43,7 @@ export class RestoreJournal {
   withProgress<T>(work: (report: ReportBytes) => Promise<T>): Promise<T> {
     const store = (transfer: TransferProgress | null): void => {
       try {
-        this.save({ transfer });
+        this.save({ transfer }, 'soon');
       } catch {
         // Progress is only for display. The next step that must be stored reports the error.
       }
