@@ -19,15 +19,17 @@ export const precompileValidators = {
   },
 };
 
-/** Returns the text of a CommonJS module for each kind of document. */
+/** Returns the text of a CommonJS module for each kind of document and manifest. */
 export async function generateValidators() {
   const { KINDS, getJsonSchema } = await importSource('kinds/registry.ts');
   const { createAjv } = await importSource('validate/validator.ts');
   const { default: toStandaloneCode } = await import('ajv/dist/standalone/index.js');
+  const { MANIFEST_SCHEMAS } = await importSource('../archive/manifest.ts');
+  const documentSchemas = Object.keys(KINDS).map((kind) => [kind, getJsonSchema(kind)]);
   return new Map(
-    Object.keys(KINDS).map((kind) => {
+    [...documentSchemas, ...Object.entries(MANIFEST_SCHEMAS)].map(([kind, schema]) => {
       const ajv = createAjv({ allowUnionTypes: true, messages: false, code: { source: true } });
-      return [kind, toStandaloneCode(ajv, ajv.compile(getJsonSchema(kind)))];
+      return [kind, toStandaloneCode(ajv, ajv.compile(schema))];
     }),
   );
 }

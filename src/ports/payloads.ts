@@ -113,11 +113,6 @@ export interface WritePayloadOptions {
 
 export interface PayloadWritten {
   readonly way: PayloadRecord['way'];
-  /**
-   * `bytes` means that the target reads back as the same tar. `content` means that the tar differs, but the files and
-   * their metadata match.
-   */
-  readonly verifiedBy: 'bytes' | 'content';
   /** The metadata that this transport cannot restore, such as setuid bits. Empty if everything was restored. */
   readonly notRestored: readonly string[];
 }

@@ -242,7 +242,8 @@ describe('payloads on the real engine', () => {
 
     const target = { kind: 'volume', name: `${P}-b`, labels: { 'dev.example': 'kept' } } as const;
     const written = await write(payloads('host-path'), blob, facts, target);
-    expect(written).toEqual({ way: 'host-path', verifiedBy: 'bytes', notRestored: [] });
+    expect(written).toEqual({ way: 'host-path', notRestored: [] });
+    expect((await read(payloads('host-path'), `${P}-b`)).facts.plainDigest).toBe(facts.plainDigest);
     const copy = mountpoint(`${P}-b`);
     const seen = (directory: string, name: string) => {
       const { uid, gid, mode, size } = lstatSync(join(directory, name));
@@ -273,7 +274,7 @@ describe('payloads on the real engine', () => {
       kind: 'volume',
       name: `${P}-b`,
     });
-    expect(written).toEqual({ way: 'helper-container', verifiedBy: 'bytes', notRestored: [] });
+    expect(written).toEqual({ way: 'helper-container', notRestored: [] });
     expect((await read(payloads('host-path'), `${P}-b`)).facts.plainDigest).toBe(host.facts.plainDigest);
     expect(helpers()).toBe('');
   });
@@ -315,7 +316,6 @@ describe('payloads on the real engine', () => {
     const written = await write(payloads('engine-api'), blob, facts, { kind: 'volume', name: `${P}-b` });
     expect(written).toEqual({
       way: 'engine-api',
-      verifiedBy: 'content',
       notRestored: [
         'setuid and setgid bits of files',
         'extended attributes and access control lists, which cannot be verified',
@@ -360,7 +360,7 @@ describe('payloads on the real engine', () => {
       payloads('helper-container').read({ kind: 'folder', path, within }, { signal: never }),
     );
     const target: PayloadTarget = { kind: 'folder', path: join(within, 'copy'), within };
-    expect(await write(payloads('helper-container'), blob, facts, target)).toMatchObject({ verifiedBy: 'bytes' });
+    expect(await write(payloads('helper-container'), blob, facts, target)).toMatchObject({ notRestored: [] });
     expect(readdirSync(join(within, 'copy'))).toEqual(['f']);
     rmSync(within, { recursive: true });
   });

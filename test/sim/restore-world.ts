@@ -253,7 +253,7 @@ export class RestoreWorld {
         const name = await make(target);
         if (target.kind === 'folder') writeFileSync(join(name, 'content'), text);
         else data.set(name, text);
-        return { way: 'memory', verifiedBy: 'bytes', notRestored: [] };
+        return { way: 'memory', notRestored: [] };
       },
       async createVolume(volume) {
         await make(volume);

@@ -7,7 +7,7 @@ import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
 import { isDenied } from './local-data-host.ts';
 import { copyMatches, type FolderPair, hasMatchingData } from './matching-paths.ts';
-import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
+import { fingerprintTar, isSameTree, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import { type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
 
@@ -26,9 +26,6 @@ export interface HelperCommands {
   clear(location: PayloadLocation, signal: AbortSignal): Promise<void>;
   openPair(source: PayloadLocation, target: PayloadLocation | null, signal: AbortSignal): FolderPair;
 }
-
-const isSameTree = (first: TarFingerprint, second: TarFingerprint): boolean =>
-  compareTars(first, second, 'exact') !== null;
 
 export function openDataMover(options: DataMoverOptions): DataMover {
   const { host, volumes, transports, helper } = options;

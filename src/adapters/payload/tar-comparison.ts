@@ -26,13 +26,11 @@ function createChecksum(): ContentHash {
 /** It can be compared only within this process. */
 export interface TarFingerprint {
   readonly summary: TarSummary;
-  readonly checksum: string;
   readonly sizeBytes: number;
 }
 
 export class TarFingerprinter {
   readonly #listing: TarListing;
-  readonly #checksum = createChecksum();
   #sizeBytes = 0;
 
   constructor(options: Pick<TarListingOptions, 'onEntry'> = {}) {
@@ -43,8 +41,6 @@ export class TarFingerprinter {
   async *through(tar: AsyncIterable<Buffer>, onBytes?: (doneBytes: number) => void): AsyncGenerator<Buffer> {
     for await (const chunk of tar) {
       this.#listing.write(chunk);
-      // The padding after the end marker depends on tar's record size.
-      this.#checksum.update(chunk.subarray(0, Math.max(0, this.#listing.endOffset - this.#sizeBytes)));
       this.#sizeBytes += chunk.length;
       onBytes?.(this.#sizeBytes);
       collectBuffers(chunk.length);
@@ -53,7 +49,7 @@ export class TarFingerprinter {
   }
 
   end(): TarFingerprint {
-    return { summary: this.#listing.end(), checksum: this.#checksum.digest('hex'), sizeBytes: this.#sizeBytes };
+    return { summary: this.#listing.end(), sizeBytes: this.#sizeBytes };
   }
 }
 
@@ -66,12 +62,9 @@ export async function fingerprintTar(
   return fingerprinter.end();
 }
 
-/** Returns `bytes` for the same tar, `content` for another tar of the same files and metadata, and otherwise null. */
-export function compareTars(
+/** Whether two tars hold the same files and metadata, however their headers and holes are written. */
+export const isSameTree = (
   first: TarFingerprint,
   second: TarFingerprint,
-  fidelity: PayloadTransport['fidelity'],
-): 'bytes' | 'content' | null {
-  if (first.checksum === second.checksum) return 'bytes';
-  return first.summary.fingerprint![fidelity] === second.summary.fingerprint![fidelity] ? 'content' : null;
-}
+  fidelity: PayloadTransport['fidelity'] = 'exact',
+): boolean => first.summary.fingerprint![fidelity] === second.summary.fingerprint![fidelity];

@@ -13,7 +13,7 @@ import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
 import { toAbortFault } from '../docker/api/client.ts';
 import { mapPayloadError } from './payload-errors.ts';
-import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
+import { fingerprintTar, isSameTree, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import { createEntryValidator, decodeBlob } from './tar-validation.ts';
 import {
   describePayloadLocation,
@@ -88,7 +88,7 @@ async function attemptWrite(
       owners.gid.add(entry.gid);
     };
     const written = await readBlob(open, options, 'writing', extract, onEntry);
-    const verifiedBy = await flushAndVerify(transport, location, written, options);
+    await flushAndVerify(transport, location, written, options);
     // The archive API maps the owners itself.
     const ownerBase = transport.kind === 'engine-api' ? null : await access.findOwnerBase();
     const hasHostOwners = location.kind === 'folder' && options.expected.way === 'host-path';
@@ -99,7 +99,7 @@ async function attemptWrite(
     if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
     if (signal.aborted) throw toAbortFault(signal);
     const notRestored = transport.fidelity === 'exact' && shifts.length === 0 ? [] : listLosses(written.summary);
-    return { way: transport.kind, verifiedBy, notRestored };
+    return { way: transport.kind, notRestored };
   } catch (error) {
     const fault = mapPayloadError(error, signal);
     options.assertOwnership?.();
@@ -193,7 +193,7 @@ async function flushAndVerify(
   location: PayloadLocation,
   written: TarFingerprint,
   { signal, onProgress }: WritePayloadOptions,
-): Promise<PayloadWritten['verifiedBy']> {
+): Promise<void> {
   const flushing = transport.flush(location, signal);
   const reading = fingerprintTar(transport.read(location, { ...READ_ALL, signal }), (bytes) =>
     onProgress?.('verifying', Math.min(bytes, written.sizeBytes)),
@@ -202,8 +202,7 @@ async function flushAndVerify(
   await Promise.allSettled([flushing, reading]);
   await flushing;
   const restored = await reading;
-  const verifiedBy = compareTars(written, restored, transport.fidelity);
-  if (verifiedBy !== null) return verifiedBy;
+  if (isSameTree(written, restored, transport.fidelity)) return;
   const [entries, found] = [written.summary.entries, restored.summary.entries];
   throw new Fault(
     'PAYLOAD_UNVERIFIED',

@@ -6,6 +6,7 @@ import { Fault, getErrorMessage } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
+import { isKnownValid } from '../spec/validate/precompiled.ts';
 import { getProjectName } from '../state/stack-id.ts';
 import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
 import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
@@ -348,6 +349,13 @@ const StoredManifest = Type.Object(
   strict,
 );
 
+/** The build compiles these in advance. */
+export const MANIFEST_SCHEMAS = { Manifest, StoredManifest, GroupManifest: Group };
+type SchemaName = keyof typeof MANIFEST_SCHEMAS;
+
+const findShapeError = (name: SchemaName, value: unknown): string | null =>
+  isKnownValid(name, value) ? null : findSchemaError(MANIFEST_SCHEMAS[name], value);
+
 export interface ParsedArchive {
   readonly kind: 'archive';
   readonly id: string;
@@ -372,15 +380,15 @@ export const computeArchiveId = (bytes: Uint8Array): string => sha256Hex(bytes);
 
 /** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */
 export function encodeManifest(manifest: Manifest): EncodedManifest {
-  return encode(manifest, Manifest, findArchiveError);
+  return encode(manifest, 'Manifest', findArchiveError);
 }
 
 export function encodeGroup(manifest: GroupManifest): EncodedManifest {
-  return encode(manifest, Group, findGroupError);
+  return encode(manifest, 'GroupManifest', findGroupError);
 }
 
-function encode<T>(manifest: T, schema: TSchema, findError: (manifest: T) => string | null): EncodedManifest {
-  const error = findSchemaError(schema, manifest) ?? findError(manifest);
+function encode<T>(manifest: T, schema: SchemaName, findError: (manifest: T) => string | null): EncodedManifest {
+  const error = findShapeError(schema, manifest) ?? findError(manifest);
   if (error !== null) throw new Error(`cannot encode an invalid manifest: ${error}`);
   const bytes = canonicalBytes(manifest);
   if (bytes.length > MAX_MANIFEST_BYTES) throw new Error(`the manifest is too large: ${bytes.length} bytes`);
@@ -402,7 +410,7 @@ export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
       `the archive has format version ${version}, but this Windlass supports only versions up to ${MANIFEST_VERSION}`,
     );
   const id = computeArchiveId(bytes);
-  const error = findSchemaError(format === GROUP_FORMAT ? Group : StoredManifest, value);
+  const error = findShapeError(format === GROUP_FORMAT ? 'GroupManifest' : 'StoredManifest', value);
   if (error !== null)
     throw new Fault('ARCHIVE_INVALID', `the manifest is malformed: ${error}`, { data: { archive: id } });
   if (format === GROUP_FORMAT) {
@@ -570,7 +578,7 @@ export function findFileError(files: readonly { readonly path: string }[]): stri
   const paths = new Set<string>();
   for (const { path } of files) {
     // Accept only normalized paths, so that a file cannot appear under two names.
-    const isNormalized = path.isWellFormed() && path.split('/').every((part) => part !== '' && part !== '.');
+    const isNormalized = path.isWellFormed() && !/(?:^|\/)\.?(?:\/|$)/.test(path);
     if (!isNormalized || checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
     if (paths.has(path)) return `lists file ${JSON.stringify(path)} twice`;
     paths.add(path);

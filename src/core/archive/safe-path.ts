@@ -17,12 +17,11 @@ export const normalizeArchivePath = (path: string): string =>
 export function checkArchivePath(path: string): UnsafePathReason | null {
   if (path.includes('\0')) return 'nul';
   if (path.startsWith('/')) return 'absolute';
-  const parts = path.split('/').filter((part) => part !== '' && part !== '.');
-  if (parts.includes('..')) return 'parent';
-  if (parts.length === 0) return 'empty';
-  if (countBytes(path.replace(/\/$/, '')) > MAX_PATH_BYTES || parts.some((part) => countBytes(part) > MAX_NAME_BYTES))
-    return 'too-long';
-  return null;
+  if (/(?:^|\/)\.\.(?:\/|$)/.test(path)) return 'parent';
+  if (!/[^./]|\.\./.test(path)) return 'empty';
+  const sizeBytes = countBytes(path) - (path.endsWith('/') ? 1 : 0);
+  const hasLongName = sizeBytes > MAX_NAME_BYTES && path.split('/').some((part) => countBytes(part) > MAX_NAME_BYTES);
+  return sizeBytes > MAX_PATH_BYTES || hasLongName ? 'too-long' : null;
 }
 
 /** A lone surrogate encodes one non-UTF-8 byte, but `Buffer.byteLength` counts it as three. */

@@ -3,10 +3,11 @@ import { isUtf8 } from 'node:buffer';
 import { Fault } from '../fault.ts';
 
 export const BLOCK_BYTES = 512;
+const SPACE = 0x20;
 
 /** The checksum field itself counts as spaces. */
 export function computeTarChecksum(header: Uint8Array): number {
-  let sum = 8 * 0x20;
+  let sum = 8 * SPACE;
   for (let index = 0; index < 148; index++) sum += header[index]!;
   for (let index = 156; index < BLOCK_BYTES; index++) sum += header[index]!;
   return sum;
@@ -15,10 +16,11 @@ export function computeTarChecksum(header: Uint8Array): number {
 export const hasValidChecksum = (header: Buffer): boolean =>
   readNumberField(header, 148, 8) === computeTarChecksum(header);
 
+/** Returns a view of `header`. */
 export function readTextField(header: Buffer, position: number, length: number): Buffer {
-  const field = header.subarray(position, position + length);
-  const end = field.indexOf(0);
-  return Buffer.from(end === -1 ? field : field.subarray(0, end));
+  let end = position;
+  while (end < position + length && header[end] !== 0) end++;
+  return header.subarray(position, end);
 }
 
 export function readUstarName(header: Buffer): Buffer {
@@ -38,13 +40,15 @@ export function readNumberField(header: Buffer, position: number, length: number
       throw hostileTarFault('a number in a tar header is too large', 'TAR_VALUE');
     return Number(value);
   }
-  const text = header
-    .toString('latin1', position, position + length)
-    .replace(/[\0 ]+$/, '')
-    .trimStart();
-  if (text === '') return 0;
-  if (!/^[0-7]+$/.test(text)) throw corruptTarFault('a tar header has an invalid numeric field', 'TAR_VALUE');
-  return Number.parseInt(text, 8);
+  let [start, end, value] = [position, position + length, 0];
+  while (end > start && (header[end - 1] === 0 || header[end - 1] === SPACE)) end--;
+  while (start < end && header[start] === SPACE) start++;
+  for (; start < end; start++) {
+    const digit = header[start]! - 0x30;
+    if (!(digit >= 0 && digit < 8)) throw corruptTarFault('a tar header has an invalid numeric field', 'TAR_VALUE');
+    value = value * 8 + digit;
+  }
+  return value;
 }
 
 export function normalizeMtime(text: string): string {
@@ -60,7 +64,7 @@ export function parsePaxRecords(body: Buffer): [Map<string, Buffer>, readonly (r
   let offset: number | null = null;
   for (let position = 0; position < body.length; ) {
     const malformedError = () => corruptTarFault('an extended tar header is malformed', 'TAR_VALUE');
-    const space = body.indexOf(0x20, position);
+    const space = body.indexOf(SPACE, position);
     if (space === -1 || space - position > 10) throw malformedError();
     const digits = body.toString('latin1', position, space);
     const end = position + Number(digits);
@@ -76,7 +80,7 @@ export function parsePaxRecords(body: Buffer): [Map<string, Buffer>, readonly (r
       if (offset === null) throw malformedError();
       sparse.push([offset, Number(value.toString('latin1'))]);
       offset = null;
-    } else records.set(key, Buffer.from(value));
+    } else records.set(key, value);
   }
   return [records, sparse];
 }

@@ -109,7 +109,6 @@ export class TarListing {
   #bodyLeft = 0;
   #paddingLeft = 0;
   #zeroBlocks = 0;
-  #endOffset = Number.POSITIVE_INFINITY;
   #extended: Buffer[] = [];
   #extendedType = '';
   #pax: Map<string, Buffer> | null = null;
@@ -166,11 +165,6 @@ export class TarListing {
     }
   }
 
-  /** The position after the end marker, or infinity until that has been read. */
-  get endOffset(): number {
-    return this.#endOffset;
-  }
-
   end(): TarSummary {
     if (this.#state !== 'end' || this.#headerFilled !== 0 || this.#zeroBlocks < 2) {
       throw corruptTarFault('the tar stream is truncated: its end marker is missing', 'TAR_TRUNCATED');
@@ -195,12 +189,12 @@ export class TarListing {
         throw corruptTarFault('an extended tar header is not followed by an entry', 'TAR_HEADER');
       }
       this.#zeroBlocks += 1;
-      if (this.#zeroBlocks === 2) [this.#state, this.#endOffset] = ['end', this.#offset];
+      if (this.#zeroBlocks === 2) this.#state = 'end';
       return;
     }
     if (this.#zeroBlocks > 0) throw corruptTarFault('the tar stream has data after its end marker', 'TAR_TRAILING');
     if (!hasValidChecksum(header)) throw corruptTarFault('a tar header has an invalid checksum', 'TAR_CHECKSUM');
-    const type = header.toString('latin1', 156, 157);
+    const type = String.fromCharCode(header[156]!);
     const stored = readNumberField(header, 124, 12);
     if (type === 'x' || type === 'L' || type === 'K') {
       if (stored > MAX_EXTENDED_BYTES) throw hostileTarFault('an extended tar header is too large', 'TAR_HEADER_SIZE');
@@ -263,12 +257,8 @@ export class TarListing {
     if (pax.has('GNU.sparse.major') || pax.has('GNU.sparse.map') || pax.has('GNU.sparse.name')) {
       throw hostileTarFault('a tar entry uses an unsupported sparse file format', 'TAR_TYPE');
     }
-    if (type !== 'file' && type !== 'directory' && type !== 'hardlink' && stored !== 0) {
+    if (type !== 'file' && stored !== 0)
       throw hostileTarFault(`a tar entry of type ${type} must not have content`, 'TAR_TYPE');
-    }
-    if ((type === 'directory' || type === 'hardlink') && stored !== 0) {
-      throw hostileTarFault(`a tar entry of type ${type} must not have content`, 'TAR_TYPE');
-    }
     const attributes: [string, string][] = [];
     for (const [key, value] of pax) {
       if (key.startsWith('SCHILY.xattr.') || key.startsWith('SCHILY.acl.')) {

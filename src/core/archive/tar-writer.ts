@@ -24,7 +24,8 @@ export function encodeTarHeader(
   mode = 0o644,
   { uid = 0, gid = 0, prefix = '', linkTarget, format = 'ustar' }: HeaderOptions = {},
 ): Buffer {
-  const header = Buffer.alloc(BLOCK_BYTES);
+  // Only this call takes a small buffer from the shared pool.
+  const header = Buffer.allocUnsafe(BLOCK_BYTES).fill(0);
   const writeOctal = (value: number, offset: number, width: number): number =>
     header.write(value.toString(8).padStart(width - 1, '0'), offset, width, 'latin1');
   if (typeof name === 'string') header.write(name, 0, MAX_TAR_NAME_BYTES);

@@ -54,7 +54,7 @@ export interface ReadSourcesInput extends TransferListeners {
   /** The ID of a move. The services then stay stopped. */
   readonly move: string | undefined;
   readonly signal: AbortSignal;
-  /** Called once other work no longer delays the services, and again if the backup starts over. */
+  /** Called as soon as other work cannot delay the services. It may be called again. */
   readonly onDowntimeEnd?: () => void;
 }
 
@@ -160,6 +160,7 @@ class SourceReader {
     const running = await this.#listRunningServices();
     this.#running = new Set(running);
     this.#hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
+    if (!this.#hasDowntime) this.#input.onDowntimeEnd?.();
     await this.#addOtherWriters();
     for (const entry of sources) await this.#prepareSource(entry);
     if (this.#hasDowntime || move !== undefined) await this.#assertReadable();

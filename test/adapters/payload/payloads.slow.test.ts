@@ -511,7 +511,8 @@ describe('reading a bind mount of the project folder', () => {
     symlinkSync(to, join(path, 'deep', 'l'));
     const { blob, facts } = await read(payloads(), { kind: 'folder', path, within });
     rmSync(path, { recursive: true });
-    expect((await write(payloads(), blob, facts, { kind: 'folder', path, within })).verifiedBy).toBe('bytes');
+    await write(payloads(), blob, facts, { kind: 'folder', path, within });
+    expect((await read(payloads(), { kind: 'folder', path, within })).facts.plainDigest).toBe(facts.plainDigest);
     expect(readlinkSync(join(path, 'deep', 'l'))).toBe(to);
   });
 
@@ -566,9 +567,9 @@ describe('writing into a volume', () => {
     const target: PayloadTarget = { kind: 'volume', name: 'fresh', labels: { a: 'b' }, driverOpts: { o: 'size=1g' } };
     expect(await write(payloads(), blob, facts, target)).toEqual({
       way: 'host-path',
-      verifiedBy: 'bytes',
       notRestored: [],
     });
+    expect((await read(payloads(), 'fresh')).facts.plainDigest).toBe(facts.plainDigest);
     const copy = engine.pathOf('fresh');
     expect(readdirSync(copy, { recursive: true }).sort()).toEqual(readdirSync(path, { recursive: true }).sort());
     for (const name of ['.', 'plain', 'zero', 'hard', 'soft', 'empty', 'holes']) {
@@ -594,7 +595,7 @@ describe('writing into a volume', () => {
 
   it('verifies a tar from another program by its content', async () => {
     const { blob, facts } = small();
-    expect(await write(payloads(), blob, facts)).toMatchObject({ verifiedBy: 'content' });
+    expect(await write(payloads(), blob, facts)).toEqual({ way: 'host-path', notRestored: [] });
   });
 
   const data = folder('./');

@@ -88,7 +88,9 @@ export function openHostPathTransport(options: {
     async write(location, tar, { signal }) {
       const folder = getPayloadHostPath(location);
       await access(folder);
-      const child = await programs.spawnStream(tarCommand(buildTarExtractArguments(folder), signal));
+      // By default, tar reads and writes only 10 KiB at a time.
+      const args = [...buildTarExtractArguments(folder), '--record-size=131072'];
+      const child = await programs.spawnStream(tarCommand(args, signal));
       await writeTar(child, tar, { signal, displayName: describePayloadLocation(location), folder, stallMs });
     },
     async flush(location, signal) {
