@@ -9,7 +9,7 @@ import { runInClone, setUpTrust } from './trust.ts';
 import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, readSizeMib, timeShell } from './volume-data.ts';
 
 const RUNS = 3;
-const BUDGET = 1.5;
+const BUDGET = 1.3;
 
 export async function benchRestore(): Promise<readonly Row[]> {
   const mib = readSizeMib();

@@ -1,9 +1,12 @@
 // Checks that the code which the build generates or rewrites behaves like the sources.
+
 import { createRequire } from 'node:module';
 import { runInThisContext } from 'node:vm';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { MANIFEST_SCHEMAS } from '../../src/core/archive/manifest.ts';
 import { API_VERSION, getJsonSchema, KINDS, type Kind } from '../../src/core/spec/kinds/registry.ts';
 import { compileValidator } from '../../src/core/spec/validate/validator.ts';
+import { sampleGroup, sampleManifest } from '../core/archive/sample.ts';
 
 const importPlugin = (name: string) => import(new URL(`../../scripts/build/${name}.mjs`, import.meta.url).href);
 
@@ -13,7 +16,7 @@ describe('precompiled validators', () => {
     sources = await (await importPlugin('precompile-validators')).generateValidators();
   }, 120_000);
 
-  function loadValidator(kind: Kind): (value: unknown) => boolean {
+  function loadValidator(kind: string): (value: unknown) => boolean {
     const module = { exports: (_value: unknown) => false };
     runInThisContext(`(module, require) => { ${sources.get(kind)} }`)(module, createRequire(import.meta.url));
     return module.exports;
@@ -25,6 +28,19 @@ describe('precompiled validators', () => {
     expect(validate(withSource({ url: '/srv/fleet', ref: 'main' }))).toBe(true);
     expect(validate(withSource({ url: '/srv/fleet', branch: 'main' }))).toBe(false);
     expect(validate(withSource({ url: 5 }))).toBe(false);
+  });
+
+  it.each([
+    ['Manifest', sampleManifest()],
+    ['StoredManifest', sampleManifest()],
+    ['GroupManifest', sampleGroup([{ stack: 'web', archive: 'a'.repeat(64) }])],
+  ] as const)('agree with the validator of the sources on %s', (name, sample) => {
+    const changed = [...Object.keys(sample), 'unknown'].flatMap((key) =>
+      [undefined, null, -1, '', [{}], {}].map((value) => JSON.parse(JSON.stringify({ ...sample, [key]: value }))),
+    );
+    const [validate, expected] = [loadValidator(name), compileValidator(MANIFEST_SCHEMAS[name])];
+    expect(validate(sample)).toBe(true);
+    expect(changed.filter((manifest) => validate(manifest) !== expected(manifest))).toEqual([]);
   });
 
   it.each(Object.keys(KINDS) as Kind[])('agree with the validator of the sources on %s', (kind) => {

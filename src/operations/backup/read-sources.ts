@@ -269,7 +269,7 @@ class SourceReader {
     const { reusable } = this.#input;
     for (const payload of this.#reused.values()) reusable?.keep(payload);
     for (const [entry, fingerprint] of this.#fingerprints)
-      if ((await this.#takeFingerprint(entry))?.digest === fingerprint)
+      if (!this.#hasDowntime || (await this.#takeFingerprint(entry))?.digest === fingerprint)
         reusable?.add(fingerprint, this.#records.get(entry)!);
   }
 
