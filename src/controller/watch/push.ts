@@ -2,9 +2,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Merges a burst of file events into one fetch, without adding noticeable latency to a deploy. */
-const DEBOUNCE_MS = 25;
-
 /** Returns the git directory of a bare or non-bare repository, or null if `path` is not a repository. */
 export async function findGitDirectory(path: string): Promise<string | null> {
   for (const candidate of [join(path, '.git'), path]) {
@@ -14,7 +11,7 @@ export async function findGitDirectory(path: string): Promise<string | null> {
   return null;
 }
 
-/** Resolves, once the watch is active, to a function that stops it. */
+/** Resolves, once the watch is active, to a function that stops it. One push may call `onPush` several times. */
 export async function watchPushes(gitDir: string, onPush: () => void): Promise<() => Promise<void>> {
   const { watch } = await import('chokidar');
   const watcher = watch(
@@ -30,18 +27,9 @@ export async function watchPushes(gitDir: string, onPush: () => void): Promise<(
       ignored: (path) => path.endsWith('.lock'),
     },
   );
-  let timer: NodeJS.Timeout | null = null;
-  watcher.on('all', () => {
-    timer ??= setTimeout(() => {
-      timer = null;
-      onPush();
-    }, DEBOUNCE_MS);
-  });
+  watcher.on('all', () => onPush());
   // If the watch breaks, polling still finds the push, only later.
   watcher.on('error', () => {});
   await new Promise<void>((resolve) => watcher.once('ready', resolve));
-  return async () => {
-    if (timer) clearTimeout(timer);
-    await watcher.close();
-  };
+  return () => watcher.close();
 }
