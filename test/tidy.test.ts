@@ -101,6 +101,7 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/files/folder-entries.ts',
     'adapters/files/fsync-directory.ts',
     'adapters/files/private-file.ts',
+    'adapters/files/scratch-folders.ts',
     'adapters/files/tree-reader.ts',
     'adapters/git/objects/',
     'adapters/sqlite/',

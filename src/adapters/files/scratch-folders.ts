@@ -1,6 +1,7 @@
 // Creates private temporary folders with random names, and removes those that crashed processes left behind.
 import { randomBytes } from 'node:crypto';
-import { lstat, mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { lstat, readdir, readFile, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
 import { nullIfMissing } from './errno.ts';
@@ -45,20 +46,20 @@ export class ScratchFolders {
   /** A folder that `isLongLived` is not taken for abandoned while this process runs. */
   async create({ isLongLived = false } = {}): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     const name = `wl-scratch-${randomBytes(16).toString('hex')}`;
     const directory = join(this.#directory, name);
     const ownerFile = directory + OWNER_SUFFIX;
     // Write the owner file first, or another process could treat the folder as abandoned.
-    await writeFile(ownerFile, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
-    await mkdir(directory, { mode: 0o700 });
+    writeFileSync(ownerFile, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
+    mkdirSync(directory, { mode: 0o700 });
     const renew = (): void => void utimes(ownerFile, new Date(), new Date()).catch(() => {});
     const timer = isLongLived ? setInterval(renew, CLEAN_INTERVAL_MS).unref() : undefined;
     return {
       directory,
       dispose: async () => {
         clearInterval(timer);
-        await this.#remove(name);
+        this.#remove(name);
       },
     };
   }
@@ -78,12 +79,13 @@ export class ScratchFolders {
     const names = new Set(
       entries.map((name) => (name.endsWith(OWNER_SUFFIX) ? name.slice(0, -OWNER_SUFFIX.length) : name)),
     );
-    for (const name of names) if (SCRATCH_NAME.test(name) && (await this.#isAbandoned(name))) await this.#remove(name);
+    for (const name of names) if (SCRATCH_NAME.test(name) && (await this.#isAbandoned(name))) this.#remove(name);
   }
 
-  async #remove(name: string): Promise<void> {
-    await rm(join(this.#directory, name), { recursive: true, force: true });
-    await rm(join(this.#directory, name + OWNER_SUFFIX), { force: true });
+  /** The asynchronous `rm` makes four trips to the thread pool for each folder, and every resolve has about twenty. */
+  #remove(name: string): void {
+    rmSync(join(this.#directory, name), { recursive: true, force: true });
+    rmSync(join(this.#directory, name + OWNER_SUFFIX), { force: true });
   }
 
   async #isAbandoned(name: string): Promise<boolean> {
