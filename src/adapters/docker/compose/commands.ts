@@ -58,11 +58,9 @@ export function openCompose(options: {
   readonly limits: ComposeLimits;
 }): Compose {
   const { run, environment, limits } = options;
-  // Compose may be installed or upgraded while the controller runs, and the search is cheap.
+  // Compose may be installed or upgraded while the controller runs, so each command searches for it.
   const getProgram = (): Promise<ComposeProgram> => findComposeProgram(environment);
   const identify = createComposeIdentifier({ getProgram, readVersion, readConfig });
-  const toInput = async (model: string, signal: AbortSignal | undefined): Promise<string> =>
-    toComposeInput(model, (await identify(signal)).dialect);
 
   /** Builds the global arguments of a command that reads the resolved model from standard input. */
   const buildModelArguments = (
@@ -80,17 +78,17 @@ export function openCompose(options: {
     '--progress',
     progress,
   ];
-  const buildModelOptions = async ({
-    projectDir,
-    model,
-    signal,
-  }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
-    cwd: projectDir,
-    env: { ...getRuntimeSettings([model.text]), ...buildEnvironment(model.environment) },
-    stdin: await toInput(model.text, signal),
-    signal,
-    failure: 'COMPOSE_FAILED' as const,
-  });
+  const buildModelOptions = async ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => {
+    const compose = await identify(signal);
+    return {
+      compose,
+      cwd: projectDir,
+      env: { ...getRuntimeSettings([model.text]), ...buildEnvironment(model.environment) },
+      stdin: toComposeInput(model.text, compose.dialect),
+      signal,
+      failure: 'COMPOSE_FAILED' as const,
+    };
+  };
 
   function buildEnvironment(variables: Readonly<Record<string, string>> = {}): Record<string, string> {
     const clean: Record<string, string> = {};
@@ -104,6 +102,7 @@ export function openCompose(options: {
   }
 
   async function runCompose(input: {
+    readonly compose: ComposeProgram;
     readonly args: readonly string[];
     readonly cwd: string;
     readonly env?: Readonly<Record<string, string>>;
@@ -117,7 +116,7 @@ export function openCompose(options: {
     readonly truncatesOutput?: boolean;
     readonly onLine?: (stream: 'stdout' | 'stderr', line: string) => void;
   }): Promise<RunOutput> {
-    const { program: path, prefixArgs } = await getProgram();
+    const { program: path, prefixArgs } = input.compose;
     const env = { ...buildEnvironment(), ...input.env };
     // The path of a tunnel differs in each process and means nothing on the node, so it must not enter a model.
     const url = options.host.forwarded?.remoteUrl ?? options.host.url;
@@ -161,15 +160,20 @@ export function openCompose(options: {
     }
   }
 
-  async function query(args: readonly string[], stdin: string, signal: AbortSignal | undefined): Promise<string> {
+  async function query(
+    compose: ComposeProgram,
+    args: readonly string[],
+    stdin: string,
+    signal: AbortSignal | undefined,
+  ): Promise<string> {
     const failure = 'COMPOSE_MISSING';
-    const output = await runCompose({ args, cwd: '/', stdin, deadlineMs: limits.resolveMs, signal, failure });
+    const output = await runCompose({ compose, args, cwd: '/', stdin, deadlineMs: limits.resolveMs, signal, failure });
     if (output.exitCode !== 0 || output.stdout.trim() === '') throw toComposeFault(output, failure);
     return output.stdout;
   }
 
-  async function readVersion(signal?: AbortSignal): Promise<string> {
-    const version = (await query(['version', '--short'], '', signal)).trim().replace(/^v/, '');
+  async function readVersion(compose: ComposeProgram, signal?: AbortSignal): Promise<string> {
+    const version = (await query(compose, ['version', '--short'], '', signal)).trim().replace(/^v/, '');
     if (isOlderVersion(version, MIN_COMPOSE_VERSION))
       throw new Fault(
         'COMPOSE_MISSING',
@@ -178,41 +182,45 @@ export function openCompose(options: {
     return version;
   }
 
-  function readConfig(text: string, signal?: AbortSignal): Promise<string> {
-    return query(['-p', 'windlass', '-f', '-', 'config', '--format', 'json'], text, signal);
+  function readConfig(compose: ComposeProgram, text: string, signal?: AbortSignal): Promise<string> {
+    return query(compose, ['-p', 'windlass', '-f', '-', 'config', '--format', 'json'], text, signal);
   }
 
   return {
     identify,
 
     async resolve(input) {
-      const folder = mkdtempSync(join(tmpdir(), 'windlass-resolve-'));
+      let folder: string | undefined;
+      const writeTemporary = async (name: string, text: string): Promise<string> => {
+        folder ??= mkdtempSync(join(tmpdir(), 'windlass-resolve-'));
+        const path = join(folder, name);
+        await writeFile(path, text, { mode: 0o600 });
+        return path;
+      };
       try {
         const files = input.text === undefined ? [...input.files] : ['-'];
         // Compose reads only one file from standard input. Overrides contain labels and no secrets, so they can go to
         // disk.
-        for (const [index, override] of (input.overrides ?? []).entries()) {
-          const path = join(folder, `override-${index + 1}.json`);
-          await writeFile(path, override, { mode: 0o600 });
-          files.push(path);
-        }
-        const envFiles = await listEnvFiles(input, folder);
-        const { dialect } = await identify(input.signal);
+        for (const [index, override] of (input.overrides ?? []).entries())
+          files.push(await writeTemporary(`override-${index + 1}.json`, override));
+        const envFiles = await listEnvFiles(input, writeTemporary);
+        const compose = await identify(input.signal);
+        const { dialect } = compose;
         const stdin = input.isModel && input.text !== undefined ? toComposeInput(input.text, dialect) : input.text;
         const runtimeSettings =
           input.sourceTexts && getRuntimeSettings([...input.sourceTexts, stdin ?? '', ...(input.overrides ?? [])]);
-        const lastOverride = join(folder, 'override.yaml');
         const config = (without: readonly string[]): Promise<RunOutput> =>
           readConfigJson(async (format, override) => {
-            if (override) await writeFile(lastOverride, override, { mode: 0o600 });
+            const lastOverride = override ? [await writeTemporary('override.yaml', override)] : [];
             return runCompose({
+              compose,
               without,
               args: [
                 '-p',
                 input.project,
                 '--project-directory',
                 input.directory,
-                ...[...files, ...(override ? [lastOverride] : [])].flatMap((file) => ['-f', file]),
+                ...[...files, ...lastOverride].flatMap((file) => ['-f', file]),
                 ...envFiles.flatMap((file) => ['--env-file', file]),
                 ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
                 'config',
@@ -242,7 +250,7 @@ export function openCompose(options: {
         if (output.exitCode === 0) return toCanonicalModel(output.stdout, dialect);
         throw toComposeFault(output, 'COMPOSE_INVALID', (line) => stripDirectories(line, folder, input.directory));
       } finally {
-        rmSync(folder, { recursive: true, force: true });
+        if (folder) rmSync(folder, { recursive: true, force: true });
       }
     },
 
@@ -297,7 +305,8 @@ export function openCompose(options: {
     async build(input) {
       if (input.services.length === 0) return;
       const hasBuildx = (await findPlugin('docker-buildx', environment)) !== null;
-      const stdin = await toInput(input.model.text, input.signal);
+      const compose = await identify(input.signal);
+      const stdin = toComposeInput(input.model.text, compose.dialect);
       // Without buildx, only the engine's classic builder is available.
       const env: Record<string, string> = {
         ...buildEnvironment(input.model.environment),
@@ -313,6 +322,7 @@ export function openCompose(options: {
       const relay = { environment: { ...env, ...environment }, run, signal: input.signal, onFailure };
       const output = await withCredentialRelay(relay, (folder) =>
         runCompose({
+          compose,
           args: [...buildModelArguments(input, 'plain'), 'build', '--', ...input.services],
           cwd: input.projectDir,
           env: folder === null ? env : { ...env, PATH: `${folder}${delimiter}${env['PATH']}` },
@@ -334,6 +344,7 @@ export function openCompose(options: {
       const folder = await mkdtemp(join(tmpdir(), 'windlass-down-'));
       try {
         const output = await runCompose({
+          compose: await getProgram(),
           args: ['-p', project, '--progress', 'json', 'down'],
           cwd: folder,
           deadlineMs: limits.upMs,

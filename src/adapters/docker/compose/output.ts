@@ -74,8 +74,8 @@ export function toBuildFault(output: RunOutput, credentialHelper?: string): Faul
     : new Fault('BUILD_FAILED', `${last}; ${credentialHelper}`, { data: { ...data, credentialHelper } });
 }
 
-export function stripDirectories(line: string, overrides: string, directory: string): string {
-  const withoutOverrides = line.replaceAll(`${overrides}/`, '').replaceAll(overrides, '.');
+export function stripDirectories(line: string, overrides: string | undefined, directory: string): string {
+  const withoutOverrides = overrides ? line.replaceAll(`${overrides}/`, '').replaceAll(overrides, '.') : line;
   if (directory === '/') return withoutOverrides;
   return withoutOverrides.replaceAll(`${directory.replace(/\/$/, '')}/`, '').replaceAll(directory, '.');
 }

@@ -1,5 +1,5 @@
 // How a stack's variables reach Compose: all of them can be interpolated, but none may configure the process.
-import { stat, writeFile } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ResolveInput } from '../../../ports/container-engine.ts';
 
@@ -14,15 +14,17 @@ export const RESERVED_NAMES =
 export const getRuntimeSettings = (texts: readonly string[]): Readonly<Record<string, string>> =>
   texts.some((text) => text.includes('GOGC')) ? {} : { GOGC: '400' };
 
-/** The files for `--env-file`. Variables with reserved names are written to one in the private `folder`. */
-export async function listEnvFiles(input: ResolveInput, folder: string): Promise<readonly string[]> {
+/** The files for `--env-file`. Variables with reserved names are written to a temporary one. */
+export async function listEnvFiles(
+  input: ResolveInput,
+  writeTemporary: (name: string, text: string) => Promise<string>,
+): Promise<readonly string[]> {
   const lines = Object.entries(input.environment)
     .filter(([name]) => RESERVED_NAMES.test(name) && /^\w+$/.test(name))
     .map(([name, value]) => `${name}="${value.replace(/[\\"$]/g, '\\$&')}"\n`);
   // An empty list must still replace .env, which takes at least one file.
   if (lines.length === 0 && input.envFiles?.length !== 0) return input.envFiles ?? [];
-  const reserved = join(folder, 'vars.env');
-  await writeFile(reserved, lines.join(''), { mode: 0o600 });
+  const reserved = await writeTemporary('vars.env', lines.join(''));
   const dotenv = join(input.directory, '.env');
   const hasDotenv = (await stat(dotenv).catch(() => null))?.isFile();
   // First so that the other files can refer to the variables, and last so that they cannot override them.
