@@ -48,6 +48,8 @@ export class Resolution implements ResolveRequest {
   readonly fingerprints = new Map<string, string | null>();
   /** The host files that the stack uses, by absolute path. */
   readonly hostFiles = new Map<string, HostFile>();
+  /** Their content. A `.env` is often an `env_file` too, and all uses must see the same version. */
+  readonly hostContents = new Map<string, Uint8Array>();
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
   readonly secretValues = new Set<string>();

@@ -120,7 +120,9 @@ async function readHostFile(
         help: 'use a relative path',
         place,
       });
-    const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
+    const bytes =
+      resolution.hostContents.get(file.path) ?? (await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES));
+    resolution.hostContents.set(file.path, bytes);
     resolution.hostFiles.set(file.path, file);
     if (stagedPath !== null) resolution.staged.set(stagedPath, bytes);
     return { bytes, isOnHost: true, hostPath: file.path, stagedPath };
