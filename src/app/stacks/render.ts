@@ -1,4 +1,5 @@
 // Renders the Compose project of a stack.
+import { awaitAll } from '../../core/async/concurrency.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
@@ -13,7 +14,8 @@ export async function renderStack(
   ctx: OperationContext,
   { stack: name }: StackInput,
 ): Promise<Detailed<unknown, readonly Diagnostic[]>> {
-  const newest = await fetchFleet(ctx);
+  // Compose is identified while the fleet loads. The resolve asks again, and reports a failure.
+  const [newest] = await awaitAll([fetchFleet(ctx), ctx.deps.engine.composeVersion().catch(() => {})]);
   const requestStack = listRequestStacks(ctx.deps, newest.fleet).find((applied) => applied.stack === name);
   const snapshot = requestStack ? await ctx.reader.read(requestStack.revision) : newest;
   const stack = snapshot.fleet.stacks.get(name);
