@@ -78,7 +78,7 @@ export interface Store {
     readonly withJobs?: boolean;
   }): readonly RunRecord[];
 
-  /** The start of a step is on disk (fsync) when the call returns. */
+  /** A power loss may drop the last entries. Recovery never reads them: a deploy's intent is its `Attempt`. */
   journal(entry: JournalEntry): void;
   readJournal(run: string): readonly JournalEntry[];
 

@@ -241,8 +241,7 @@ export function openStore(input: StoreInput): StateStore {
     },
 
     journal(entry) {
-      // Losing the end of a step is no worse than a crash just before it.
-      database.write(entry.event === 'start' ? 'disk' : 'soon', () => {
+      database.write('soon', () => {
         trimIfDue();
         const { run, phase, target, step, event, outcome, atMs } = entry;
         insertJournal.run(run, phase, target, step, event, outcome, atMs);

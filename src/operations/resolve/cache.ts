@@ -136,7 +136,7 @@ export class ResolveCache {
     this.#keepResultFromGit(desired);
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
-    this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);
+    this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata, 'soon');
   }
 
   #keepResultFromGit({ stack, revision }: Desired): void {
