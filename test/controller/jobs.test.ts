@@ -94,6 +94,7 @@ it.each([
   ['name: report\nschedule: daily\n', 'evaluated'],
   ['service: web\nschedule: "0 0 * * *"\n', 'invalid'],
   ['apiVersion:\u00a0windlass/v1\nkind: Job\nservice: web\nschedule: "0 0 * * *"\n', 'invalid'],
+  ['apiVersion: windlas/v1\nkind: Job\nservice: web\nschedule: "0 0 * * *"\n', 'invalid'],
   [job('true', { service: 'gone' }), 'evaluated'],
   [minutely('true', { service: 'gone' }), 'invalid'],
   [minutely('true', { networks: ['gone'] }), 'invalid'],

@@ -131,8 +131,7 @@ function resolveListedPaths(
 /** Other tools, such as Kubernetes, name their files in the same way. A mistake in the header must not hide a schedule. */
 function isWindlassDocument(job: Document<'Job'>): boolean {
   const text = job.text ?? '';
-  if (/apiVersion/i.test(text)) return /apiVersion\W+windlass\b/i.test(text);
-  return /^schedule:/m.test(text) && /^service:/m.test(text);
+  return /apiVersion\W+windlass\b/i.test(text) || (/^schedule:/m.test(text) && /^service:/m.test(text));
 }
 
 function* readJobs(ctx: LoadContext, folders: readonly string[]): Reading<Document<'Job'>[]> {
