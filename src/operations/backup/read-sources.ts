@@ -263,13 +263,13 @@ class SourceReader {
 
   /**
    * Offers only data that stayed the same across the stop and the restart. A service that writes whenever it stops would
-   * otherwise make every backup start over.
+   * otherwise make every backup start over, and the read of a disk that was unmounted meanwhile would be reused.
    */
   async #offerForReuse(): Promise<void> {
     const { reusable } = this.#input;
     for (const payload of this.#reused.values()) reusable?.keep(payload);
     for (const [entry, fingerprint] of this.#fingerprints)
-      if (!this.#hasDowntime || (await this.#takeFingerprint(entry))?.digest === fingerprint)
+      if ((await this.#takeFingerprint(entry))?.digest === fingerprint)
         reusable?.add(fingerprint, this.#records.get(entry)!);
   }
 

@@ -105,6 +105,15 @@ describe('a second backup', () => {
     expect(await backUp()).toMatchObject({ stops: 0, read: [], records: [{ live }, { live }] });
   });
 
+  it('does not reuse the read of a disk that was away for a while, even if no service stopped', async () => {
+    const { archives, backUp, write } = await setUp('{ quiesce: { db: none } }');
+    archives.during = async () => write('shop_logs', 'the empty mount point');
+    await backUp();
+    archives.during = async () => {};
+    write('shop_logs', 'shop_logs');
+    expect((await backUp()).read).toEqual(['shop_logs']);
+  });
+
   it('repairs a damaged blob', async () => {
     const { backUp, getBlobPath } = await setUp();
     const { digest, sizeBytes } = (await backUp()).records[0]!.blob;
