@@ -20,6 +20,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
   [TRIAL, 'guides/back-up-a-database.md'],
   [TRIAL, 'guides/protect-all-stacks.md'],
+  [TRIAL, NOTES, 'guides/handle-data-left-behind.md'],
   [TRIAL, 'guides/roll-back.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],

@@ -1,9 +1,6 @@
 // What the guides on releasing assume: the shop in a repository on Gitea, a registry, a controller, and a CI job's terminal.
 import { execFile } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,10 +8,11 @@ import { parse } from 'yaml';
 import { until } from '../e2e/fleet.ts';
 import { startGitea } from '../gitea.ts';
 import { Terminal } from '../integration/guides/terminal.ts';
-import { findServerProgram, freePort, REGISTRY_PASSWORD, startRegistry } from '../servers.ts';
+import { freePort } from '../servers.ts';
 import { ShopClient } from '../shop/client.ts';
 import { ensureShopImage } from '../shop/image.ts';
 import { renderShop, type ShopCompose } from '../shop/shop.ts';
+import { startFlakyRegistry } from './flaky-registry.ts';
 
 type Files = Readonly<Record<string, string>>;
 
@@ -25,26 +23,6 @@ function writeFiles(folder: string, files: Files): void {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text, { mode: 0o600 });
   }
-}
-
-/** A real registry behind a proxy that signs in for its clients, and answers 503 during an outage. */
-async function startFlakyRegistry(resources: AsyncDisposableStack) {
-  const { port, stop } = await startRegistry(findServerProgram('docker-registry').path, ['ci']);
-  resources.defer(stop);
-  const registry = { address: '', isDown: false };
-  const proxy = createServer((incoming, outgoing) => {
-    if (registry.isDown) return void outgoing.writeHead(503).end();
-    const { method, url: path, headers } = incoming;
-    const forwarded = request(
-      { host: '127.0.0.1', port, method, path, headers, auth: `ci:${REGISTRY_PASSWORD}` },
-      (reply) => reply.pipe(outgoing.writeHead(reply.statusCode ?? 502, reply.headers)),
-    );
-    incoming.pipe(forwarded).on('error', () => outgoing.destroy());
-  });
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  resources.defer(() => proxy.close().closeAllConnections());
-  registry.address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  return registry;
 }
 
 /** Takes the app from a registry, and removes what two copies of the shop could not share. */

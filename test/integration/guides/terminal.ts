@@ -45,7 +45,7 @@ async function docker(...args: string[]): Promise<string[]> {
 
 export class Terminal {
   readonly #folder = mkdtempSync(join(tmpdir(), 'wlt-guide-'));
-  readonly #home = join(this.#folder, 'home');
+  readonly home = join(this.#folder, 'home');
   readonly prefix = `wlt-${randomBytes(3).toString('hex')}-`;
   readonly #replacements = new Map(Object.entries(IMAGES));
   readonly #shell: ChildProcessWithoutNullStreams;
@@ -54,19 +54,19 @@ export class Terminal {
 
   constructor() {
     const bin = join(this.#folder, 'bin');
-    for (const folder of [bin, this.#home]) mkdirSync(folder);
+    for (const folder of [bin, this.home]) mkdirSync(folder);
     writeFileSync(join(bin, 'windlass'), `#!/bin/sh\nexec '${process.execPath}' '${PROGRAM}' "$@"\n`, { mode: 0o755 });
-    writeFileSync(join(this.#home, '.gitconfig'), '[user]\nname = Anna\nemail = anna@example.org\n');
+    writeFileSync(join(this.home, '.gitconfig'), '[user]\nname = Anna\nemail = anna@example.org\n');
     const inherited = Object.entries(process.env).filter(([name]) => /^(?:DOCKER_|NODE_COMPILE_CACHE$)/.test(name));
     this.#shell = spawn('bash', ['-c', READ_SCRIPTS], {
-      cwd: this.#home,
+      cwd: this.home,
       // Its own process group lets `close` end a controller that a guide left running.
       detached: true,
       env: {
         DOCKER_CONFIG: join(homedir(), '.docker'),
         ...Object.fromEntries(inherited),
         GIT_CONFIG_NOSYSTEM: '1',
-        HOME: this.#home,
+        HOME: this.home,
         PATH: `${bin}:${process.env['PATH']}`,
       },
     });
@@ -96,15 +96,16 @@ export class Terminal {
       if (!this.#replacements.has(address)) this.#replacements.set(address, `127.0.0.1:${await freePort()}`);
     let replaced = text.replace(STACKS, `${this.prefix}$&`);
     for (const [printed, used] of this.#replacements) replaced = replaced.replaceAll(printed, used);
-    // This fails for an image that the engine lacks, which a deploy would try to pull.
-    for (const [, image] of replaced.matchAll(/\bimage: (\S+)/g)) await docker('image', 'inspect', image!);
+    // This fails for an image that the engine lacks, which a deploy would try to pull, unless its registry is on loopback.
+    for (const [, image] of replaced.matchAll(/\bimage: (?!127\.0\.0\.1:)(\S+)/g))
+      await docker('image', 'inspect', image!);
     return replaced;
   }
 
   #restore(output: string): string {
-    let restored = output.replaceAll(this.prefix, '').replaceAll(this.#home, '/home/anna');
+    let restored = output.replaceAll(this.prefix, '');
     for (const [printed, used] of this.#replacements) restored = restored.replaceAll(used, printed);
-    return restored;
+    return restored.replaceAll(this.home, '/home/anna');
   }
 
   async close(): Promise<void> {
