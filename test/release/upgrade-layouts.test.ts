@@ -177,6 +177,28 @@ it('returns to the old files after each failure before the switch, and after non
   await stack.expectVersion(18, 502);
 });
 
+it('is not stopped by `onDataLeft: refuse`, which still guards all other data', async () => {
+  const stack = openStack();
+  const declare = (image: string, ...volumes: string[]) => stack.declare({ image, volumes }, { onDataLeft: 'refuse' });
+  const plan = async () => (await stack.fleet.query('plan', '-o', 'json')).out;
+  declare(OLD, `data:${HOME}/data`, 'other:/exports');
+  await stack.install();
+  docker('exec', stack.container, 'sh', '-c', 'echo 1 > /exports/orders.csv');
+  const moved = [`data:${HOME}`, 'other:/exports'];
+  // The engine lacks these two images.
+  declare('127.0.0.1:1/postgres:15.9', ...moved);
+  expect(await plan()).toContain('DATA_LEFT_BEHIND');
+  declare('127.0.0.1:1/postgres:18', ...moved);
+  expect(await stack.fleet.query('plan')).toMatchObject({ code: 0 });
+
+  declare(NEW, `data:${HOME}`);
+  const request = await stack.expectHold();
+  expect(await stack.execute(request)).toMatchObject({ code: 'DATA_LEFT_BEHIND' });
+  declare(NEW, ...moved);
+  expect(await stack.execute(await stack.expectHold())).toMatch(/^upgraded/);
+  await stack.expectVersion(18);
+});
+
 it('moves from an anonymous volume to a named one, under a built image without PG_MAJOR', async () => {
   const stack = openStack();
   const declare = (base: string, more = '') =>

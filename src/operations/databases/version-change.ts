@@ -19,6 +19,7 @@ import { createPin, findBuildDigest, findPinnedImage, readAppliedImages } from '
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import { LABELS } from '../../core/state/labels.ts';
+import type { Use } from '../../core/storage/uses.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -154,6 +155,35 @@ async function compareWithFiles(
   };
 }
 
+async function readDataDirectory({ engine }: Dependencies, id: string, signal: AbortSignal): Promise<string> {
+  const { image, container } = await engine.readSettings(id, signal);
+  return POSTGRES.findDataDirectory({ ...image.environment, ...container.environment });
+}
+
+/** Selects the mounts whose files an upgrade will convert. Until the engine has the new image, its tag decides. */
+export async function listUsesToUpgrade(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  uses: readonly Use[],
+): Promise<readonly Use[]> {
+  if (evaluated.resolved.desired.swarm) return [];
+  const signal = AbortSignal.timeout(READ_TIMEOUT_MS);
+  const selected: Use[] = [];
+  for (const service of listGuardedServers(deps, evaluated)) {
+    const container = listProjectContainers(evaluated.index, evaluated.resolved.desired.project).find(
+      (other) => other.service === service.name,
+    );
+    const change = findNextImage(evaluated, service)
+      ? await compareWithFiles(deps, evaluated, service, { signal, mayRun: false })
+      : compareTags(evaluated, service);
+    if (!container || !change || change.to <= change.from) continue;
+    const own = uses.filter((use) => use.container === container.id);
+    const holding = findHoldingMount(own, await readDataDirectory(deps, container.id, signal));
+    if (holding) selected.push(holding);
+  }
+  return selected;
+}
+
 /** Returns null if the server has no files, or if they already are those of the `next` image. */
 async function readFilesMajor(
   deps: Dependencies,
@@ -166,8 +196,7 @@ async function readFilesMajor(
   const container = listProjectContainers(index, resolved.desired.project).find((other) => other.service === service);
   if (container) {
     if (container.imageId === next?.id) return null;
-    const settings = await deps.engine.readSettings(container.id, options.signal);
-    const directory = POSTGRES.findDataDirectory({ ...settings.image.environment, ...settings.container.environment });
+    const directory = await readDataDirectory(deps, container.id, options.signal);
     return parseMajor(await deps.engine.readFile(container.id, `${directory}/PG_VERSION`, options.signal));
   }
   // Without a container, the files are those of the last upgrade or deploy.

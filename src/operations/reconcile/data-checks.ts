@@ -1,8 +1,8 @@
 // The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
 
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, type Fault, ignoreCodes } from '../../core/fault.ts';
 import { formatLocation } from '../../core/storage/location.ts';
-import { findUpgradeHold } from '../databases/version-change.ts';
+import { findUpgradeHold, listUsesToUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
@@ -48,7 +48,9 @@ export async function checkAllStorage(
     const { name, diff } = result;
     const evaluated = { ...result, allowedLoss: getAllowedLoss(name) };
     // A check that cannot run blocks the deploy too.
-    const { leftBehind, copied, fault } = await checkDeploy(deps, evaluated).catch((error: unknown) => ({
+    const { leftBehind, copied, fault } = await checkDeploy(deps, evaluated, {
+      listCarried: (uses) => listUsesToUpgrade(deps, evaluated, uses).catch(ignoreCodes('NOT_PREVIEWED')),
+    }).catch((error: unknown) => ({
       leftBehind: [],
       copied: [],
       fault: asFault(error, 'FILES_FAILED'),

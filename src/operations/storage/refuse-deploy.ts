@@ -25,19 +25,26 @@ export interface DeployVerdict extends DeployReview {
   readonly fault: Fault | null;
 }
 
+interface CheckOptions {
+  /** Only the deploy itself passes it. */
+  readonly confirmation?: Confirmation;
+  /** Selects the data that another operation brings along before the deploy. `onDataLeft` does not refuse that. */
+  readonly listCarried?: (uses: readonly Use[]) => Promise<readonly Use[] | null>;
+}
+
 export async function checkDeploy(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  confirmation?: Confirmation,
+  options: CheckOptions,
 ): Promise<DeployVerdict> {
   const { uses, findings } = await reviewDeploy(deps, evaluated);
-  const { copied, unchecked, doubts } = await reviewCopies(deps, evaluated, findings, confirmation);
+  const { copied, unchecked, doubts } = await reviewCopies(deps, evaluated, findings, options.confirmation);
   const review = { uses, findings: findings.filter((finding) => !copied.includes(finding)) };
   const leftBehind = review.findings
     .filter(({ contents }) => holdsData(contents))
     .map((finding) => toLeftBehind(deps, evaluated, finding, getReplacementState(evaluated, finding)));
   const isAllowed = review.findings.length === 0 || evaluated.allowedLoss === 'any';
-  const refusal = isAllowed ? null : await findRefusal(deps, evaluated, review, leftBehind, confirmation !== undefined);
+  const refusal = isAllowed ? null : await findRefusal(deps, evaluated, review, leftBehind, options);
   const fault =
     refusal && doubts.length > 0
       ? new Fault(refusal.code, [refusal.message, ...doubts].join('; '), {
@@ -60,9 +67,9 @@ export async function checkDeploy(
 async function findRefusal(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  { findings }: DeployReview,
+  { uses, findings }: DeployReview,
   leftBehind: readonly LeftBehind[],
-  isDeploying: boolean,
+  { confirmation, listCarried }: CheckOptions,
 ): Promise<Fault | null> {
   const { name, stack, diff } = evaluated;
   const deleted = leftBehind.filter(({ kind }) => kind === 'deleted');
@@ -75,11 +82,14 @@ async function findRefusal(
   const takenOver = onDisk.filter((finding) => isTakenOver(deps, evaluated, finding));
   const fault =
     (await refuseTakeover(deps, evaluated, takenOver)) ??
-    refuseMovedFolder(deps, evaluated, onDisk, isDeploying && !evaluated.allowedLoss);
+    refuseMovedFolder(deps, evaluated, onDisk, confirmation !== undefined && !evaluated.allowedLoss);
   if (fault) return fault;
   // A heal, a revert and a rollback return to storage that git declared before.
   if (stack.onDataLeft !== 'refuse' || diff.situation === 'drift' || evaluated.allowedLoss) return null;
-  const messages = leftBehind.filter((entry) => entry.kind !== 'deleted' && isNew(entry)).map(({ message }) => message);
+  const carried = await listCarried?.(uses);
+  const messages = leftBehind
+    .filter((entry) => entry.kind !== 'deleted' && isNew(entry) && !carried?.some((use) => isSameData(use, entry)))
+    .map(({ message }) => message);
   if (messages.length === 0) return null;
   return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${messages.join('; ')}`, {
     data: {

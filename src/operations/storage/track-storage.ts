@@ -60,7 +60,7 @@ export async function beginStorageChange(
     if (record) storage.put(name, { ...record, atMs, uses: [] });
     return;
   }
-  const { uses, findings, leftBehind, copied, fault } = await checkDeploy(deps, evaluated, confirmation);
+  const { uses, findings, leftBehind, copied, fault } = await checkDeploy(deps, evaluated, { confirmation });
   if (fault) throw fault;
   for (const { message } of leftBehind) note(message);
   for (const location of copied)
