@@ -12,8 +12,8 @@ import { expectHead, push, type Scene, type Step, saveValues } from './step.ts';
 /** A request backs up, copies and deploys, on a remote node through dozens of helper containers. */
 const REQUEST_MS = 240_000;
 
-/** Signs and approves a request, and waits until it has run or has to stay pending. */
-async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<'done' | 'pending'> {
+/** Signs and approves a request, and waits until it has run. Returns why it stays pending instead, or null. */
+async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<string | null> {
   const { windlass, repository } = world;
   const id = `request-${world.versions.length}`;
   const flags = ['--id', id, '--reason', 'a test', '--allow-unknown', '--approve', '--yes'];
@@ -29,11 +29,11 @@ async function runRequest({ world, judge, note }: Scene, ...args: readonly strin
     },
     REQUEST_MS,
   );
-  if (snapshot.state === 'succeeded') return 'done';
+  if (snapshot.state === 'succeeded') return null;
   if (snapshot.state === 'failed') throw new Violation('G5', `the request failed: ${snapshot.detail}`);
   note(`stays pending, so withdraw it (${snapshot.detail})`);
   await windlass.runIn(repository.path, 'withdraw', id, '--tag', '--yes');
-  return 'pending';
+  return snapshot.detail;
 }
 
 /**
@@ -75,7 +75,12 @@ export const MOVE: Step = {
     const [, target] = REMOTE_NODES;
     const oldStack = world.stack;
     model.hasMoved = true;
-    if ((await runRequest(scene, 'move', oldStack, '--node', target)) === 'pending') {
+    const move = ['move', oldStack, '--node', target];
+    let obstacle = await runRequest(scene, ...move);
+    // The operator gives up the excluded caches, as the message suggests.
+    const caches = (project.excludesCache && obstacle?.match(/(?<=--leave ')[^']+\/cache\/\*(?=')/g)) || [];
+    if (caches.length > 0) obstacle = await runRequest(scene, ...move, ...caches.flatMap((name) => ['--leave', name]));
+    if (obstacle !== null) {
       if (!listDataKeys(project).some((key) => key.startsWith('anonymous')))
         throw new Violation('G5', 'the move stays pending, although all data can move');
       return expectHead(scene);
@@ -129,7 +134,7 @@ export const DATA_STEPS: readonly Step[] = [
       const replaced = await judge.records.read(project);
       const cached = await judge.records.read(project, 'cache/records');
       model.backup = null;
-      if ((await runRequest(scene, 'restore', world.stack, '--archive', archive)) === 'pending') {
+      if ((await runRequest(scene, 'restore', world.stack, '--archive', archive)) !== null) {
         if (listDataKeys(project).join() === listDataKeys(version.project).join())
           throw new Violation('G5', 'the restore stays pending, although the storage is as it was archived');
         return expectHead(scene);
