@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { hasPartialDeploy, listStoppedServices } from '../../core/state/applied.ts';
 import { hasField } from '../../core/state/service-fields.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
 import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import { withEmptyVolume } from '../../core/storage/moved-data.ts';
@@ -226,6 +227,8 @@ async function isGone(deps: Dependencies, { name, index, attempt }: EvaluatedSta
   const { location, except } = entry;
   // A deploy evaluates the stack many times while it settles.
   if (attempt) return false;
+  // The stack has moved away from this data, and its new node knows nothing about it.
+  if (location.node !== getNodeName(name)) return false;
   if (isVolume(location) && getHostPath(location) === null && location.swarmNode === undefined)
     return !index.observed.engineFault && !index.volumes.has(location.name);
   const host = await createLocator(deps, index)(location);
@@ -253,6 +256,21 @@ export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack): v
     `stack ${name} runs on other storage than before: ${lost.map(({ message }) => message).join('; ')}`,
     { data: { stack: name, cure } },
   );
+}
+
+/** Has the successor of a stack name the data that the stack left behind. It is idempotent. */
+export function handOverLeftBehind({ state }: Dependencies, stack: string, target: string): void {
+  const { storage } = state.stack;
+  const source = storage.get(stack);
+  if (!source?.leftBehind.length || stack === target) return;
+  const record = storage.get(target) ?? NO_RECORD;
+  const added = listNew(source.leftBehind, record).map((entry) => ({
+    ...entry,
+    message: `${entry.message} (from ${stack})`,
+    // The successor has the data that its request named, so it is Ready.
+    isUnplanned: false,
+  }));
+  storage.put(target, { ...record, leftBehind: [...record.leftBehind, ...added] });
 }
 
 /** Stops showing the stack's data that was left behind, and returns it. The data itself stays. */

@@ -1,4 +1,5 @@
 // Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
+
 import { describe, expect, it } from 'vitest';
 import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -7,8 +8,44 @@ import { findReplacement } from '../../../src/operations/guards/blocking-states.
 import { listReplacements, stopReplacedCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
+import { storeStorageUpdate } from '../../../src/operations/storage/track-storage.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';
 import { backUp, breakTarget, COMPOSE, declare, Fleet, loseNode, MOVE, STACK } from './move-to-node-fixture.ts';
+
+const ON_NEW_VOLUME = COMPOSE.replace('[data:', '[new:').replace('{ data:', '{ new:');
+
+it.each([
+  ['a move to another node', 'shop@b', declare('b', ON_NEW_VOLUME), async () => MOVE],
+  [
+    'a rename',
+    'store@a',
+    { 'stacks/shop/compose.yaml': ON_NEW_VOLUME, 'stacks/shop/stack.yaml': `${STACK}node: a\nname: store\n` },
+    async () => ({ kind: 'Move', stack: 'shop@a', target: 'store@a' }),
+  ],
+  [
+    'a recovery on another node',
+    'shop@b',
+    declare('b', ON_NEW_VOLUME),
+    async (fleet: Fleet) => ({ kind: 'Recover', stacks: ['shop@a'], archive: await backUp(fleet), node: 'b' }),
+  ],
+])('still names the data that was left behind after %s', async (_, target, files, buildRequest) => {
+  const fleet = await Fleet.deploy();
+  const { world } = fleet;
+  const listNamed = (stack: string) => world.ctx.deps.state.stack.storage.get(stack)?.leftBehind;
+  const named = [{ location: { node: 'a', name: 'shop_data' } }];
+  await fleet.push(declare('a', ON_NEW_VOLUME));
+  await world.sim.apply();
+  expect(listNamed('shop@a')).toMatchObject(named);
+  await fleet.run(await fleet.plan(await buildRequest(fleet)));
+  await fleet.push(files);
+  await world.sim.apply();
+  const node = world.ctx.forStack(target);
+  const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+  const [evaluated] = await node.revisions.evaluate([target], snapshot, await node.observer.observe('all'));
+  expect(evaluated).toMatchObject({ kind: 'evaluated' });
+  storeStorageUpdate(node.deps, evaluated);
+  expect(listNamed(target)).toMatchObject(named);
+});
 
 describe('a move to another node', () => {
   it('brings the data, secrets and schedule, and keeps the old copy down until git follows', async () => {

@@ -1,4 +1,5 @@
 // Gives a stack on its new node the holds, secrets and backup times that it had, and says what git must change.
+
 import { ignoreFault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
@@ -7,6 +8,7 @@ import { listReplacements, markReplaced } from '../../lifecycle/replaced-copies.
 import { runLifecycleAction } from '../../lifecycle/start-stop.ts';
 import { isRestoredHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { handOverLeftBehind } from '../../storage/track-storage.ts';
 
 // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
 export const FOLLOW_GIT = { then: 'follow-git' } as const;
@@ -29,6 +31,7 @@ export async function followStack(
   if (drills) drillSchedules.put(target, drills);
   const rejected = rejectedImages.get(stack);
   if (rejected) rejectedImages.put(target, rejected);
+  handOverLeftBehind(deps, stack, target);
   // The keys that the deployed revision uses came with the archive. A newer commit may need the others.
   for (const { scope, key } of (await deps.vault?.list()) ?? []) {
     if (scope !== `stack/${stack}` || (await deps.vault?.find(key, [`stack/${target}`])) !== null) continue;

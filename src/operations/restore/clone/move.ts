@@ -18,6 +18,7 @@ import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
 import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { handOverLeftBehind } from '../../storage/track-storage.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { formatGitRemove } from './plan-clone.ts';
@@ -186,6 +187,7 @@ async function retireSource(
   const applied = store.applied(stack);
   if (applied) {
     store.putHold(stack, hold);
+    handOverLeftBehind(ctx.deps, stack, target);
     await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
   }
   if (help === '') store.deleteHold(stack, 'held', '');
