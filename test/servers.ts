@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import ssh2 from 'ssh2';
 
 const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
-const READY_MS = 30_000;
+const READY_MS = 120_000;
 export const NOBODY = 65_534;
 
 export type ServerName =
