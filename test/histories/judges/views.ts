@@ -30,7 +30,7 @@ export async function readView(engine: Engine, name: string, project: Project): 
       const networks: { Aliases: string[] | null }[] = Object.values(details.NetworkSettings.Networks);
       const aliases = networks.flatMap(({ Aliases }) => Aliases ?? []).filter((alias) => alias.startsWith('alias-'));
       const answer = oneShots.includes(service)
-        ? `${(await engine.readLog(container)).split('RUN\n').at(-1)}${container.State} ${details.State.ExitCode}`
+        ? `${(await engine.readLog(container)).split('RUN\n').at(-1)}${details.State.Status} ${details.State.ExitCode}`
         : await probeServer(engine, container);
       return {
         id: container.Id,
