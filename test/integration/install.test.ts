@@ -64,7 +64,7 @@ describe('a project that depends on the package', () => {
       `import { Plan } from 'windlass/engine';
        import type { ExecutablePlan } from 'windlass/dist/engine/plan.js';
        export const built: ExecutablePlan<string> = new Plan<string>().build();
-       // @ts-expect-error
+       // @ts-expect-error: a number is no string, unless the packed types have become any.
        new Plan<string>().addPhase('a').addTargets({ id: 'b', payload: 1 });`,
     );
     const compilerOptions = {
