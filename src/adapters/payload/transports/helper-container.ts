@@ -74,7 +74,8 @@ export function openHelperContainerTransport(options: {
       `--label=${helperOwnerLabel}=${options.owner}`,
       '--rm',
       '--sig-proxy=false',
-      ...(mode === 'write' ? ['--interactive'] : []),
+      // Otherwise the engine leaves TLS's closing message unread, so it resets the connection and drops unsent output.
+      '--interactive',
       '--pull=never',
       '--network=none',
       // A log driver would store a copy of the whole tar stream.
