@@ -10,7 +10,7 @@ export const coverage: Command = {
   path: ['backups', 'coverage'],
   summary: 'show which writable mounts are backed up',
   details:
-    'Lists each writable mount as captured, excluded on purpose, or uncovered. It stops nothing and reads no data. Exits with 1 if a mount is uncovered.',
+    'Lists each writable mount as captured, excluded on purpose, or uncovered. It stops nothing and reads no data. Exits with 1 if a mount is uncovered, or if a stack could not be backed up.',
   usage: '[STACK]',
   example: 'windlass backups coverage shop',
   arity: [0, 1],
