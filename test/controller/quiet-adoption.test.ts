@@ -59,8 +59,8 @@ it('still fails for a suspended stack that was deployed', async () => {
   expect(getPlanExitCode(await plan())).toBe(3);
 });
 
-it('reports a folder that fleet.yaml does not cover, once', async () => {
-  sim.source.push({ 'fleet.yaml': fleet('discover: [], leftOut: [old/]'), 'old/a/compose.yaml': web() });
+it.each(['old/', 'old/*', '**/a/*.yaml'])('reports a folder that %s does not cover, once', async (entry) => {
+  sim.source.push({ 'fleet.yaml': fleet(`discover: [], leftOut: ["${entry}"]`), 'old/a/compose.yaml': web() });
   expect(await runController()).toEqual([]);
   sim.source.push({ 'older/compose.yaml': web() });
   expect(await runController()).toMatchObject([{ reason: 'ProjectSkipped' }]);

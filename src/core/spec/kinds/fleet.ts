@@ -30,11 +30,12 @@ export const Fleet = Type.Object(
         Type.String({
           pattern: '^[^/]',
           maxLength: 4096,
-          description: 'a path relative to the repository root, without a leading `/`',
+          description: 'a path or glob relative to the repository root, without a leading `/`',
         }),
         {
           maxItems: 10_000,
-          description: 'the Compose files and folders that are not stacks on purpose, and so get no warning',
+          description:
+            'paths or globs of the Compose files and folders that are not stacks on purpose, and so get no warning',
         },
       ),
     ),

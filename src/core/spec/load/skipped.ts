@@ -11,7 +11,9 @@ import { findComposeFile } from './file-names.ts';
 export const COMPOSE_LIKE = /(?:^|[._-])compose(?:[._-].*)?\.ya?ml$/;
 
 const findLeftOut = ({ fleet }: LoadContext, file: string): number =>
-  fleet?.value?.leftOut?.findIndex((path) => isWithin(file, path.replace(/^\.\/|\/$/g, ''))) ?? -1;
+  fleet?.value?.leftOut?.findIndex(
+    (path) => isWithin(file, path.replace(/^\.\/|\/$/g, '')) || matchGlob(`${path}/**`, file),
+  ) ?? -1;
 
 export function reportSkipped(ctx: LoadContext, file: string, reason: string, help: string): void {
   // While fleet.yaml is invalid, it is not known what it covers.
