@@ -209,8 +209,11 @@ describe('on Compose', () => {
     const leave = [...refusal.matchAll(/--leave '([^']+)'/g)].map(([, name]) => `--leave=${name}`);
     await fleet.submitRequest('move', 'move', NAME, '--node', 'far', ...leave);
     const report = await runRequest(fleet, 'move');
+    const findContainer = () => far.docker('inspect', '--format', '{{.Id}}', `${NAME}-app-1`);
+    const moved = await findContainer();
     fleet.push({ [`${NAME}/stack.yaml`]: declareStack({ node: 'far', backup: declare().backup }) });
-    await runCommand(fleet, 'apply', '--yes');
+    const deploy = await runCommand(fleet, 'apply', '--yes');
+    expect(await findContainer(), deploy).toBe(moved);
     await table.expectRow(inApp(NAME, far.docker.bind(far)), 'third', report, left);
   });
 

@@ -1,4 +1,4 @@
-// Keeps the digests of unchanged definitions when another version of Compose spells them differently.
+// Keeps the digests of unchanged definitions when a restore or another version of Compose spells them differently.
 import type { Desired, DesiredNetwork, DesiredService, DesiredVolume } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import { MAX_FIELD_LENGTH } from './desired.ts';
@@ -22,6 +22,15 @@ export function carryDigests(desired: Desired, earlier: readonly Desired[]): Des
   return { ...carried, ...digestDesired(carried) };
 }
 
+/** `declared` is the same revision without the names that the restore gave to anonymous volumes. */
+export const withDeclaredDigests = (restored: Desired, declared: Desired): Desired => ({
+  ...restored,
+  services: restored.services.map((service) => {
+    const original = declared.services.find(({ name }) => name === service.name);
+    return original ? { ...service, declaredDigest: getResolvedDigest(original) } : service;
+  }),
+});
+
 interface Definition {
   readonly desired: Desired;
   readonly service: DesiredService;
@@ -29,6 +38,7 @@ interface Definition {
 
 function isUnchanged(before: Definition, after: Definition): boolean {
   if (getResolvedDigest(before.service) === getResolvedDigest(after.service)) return true;
+  if (before.service.declaredDigest === getResolvedDigest(after.service)) return true;
   if (!isSpelledDifferently(before.desired, after.desired)) return false;
   return hasSameInputs(before.desired, after.desired) || differsOnlyInSpelling(before, after);
 }

@@ -90,6 +90,8 @@ export interface DesiredService {
   readonly otherHashes?: readonly string[];
   /** The digest that the same definition had under an earlier Compose version. Read it with `getServiceDigest`. */
   readonly digest?: string;
+  /** In a restored revision that names anonymous volumes, the digest of the definition without those names. */
+  readonly declaredDigest?: string;
   /**
    * The `dev.windlass.definition` label. The diff uses it instead of `hash` when Compose's hash depends on container
    * IDs (`network_mode: service:x`, `volumes_from`).

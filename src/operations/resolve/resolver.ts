@@ -1,8 +1,10 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
+import { isDeepStrictEqual } from 'node:util';
 import { Semaphore, sharePending } from '../../core/async/concurrency.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
+import { withDeclaredDigests } from '../../core/render/carry-digests.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import { listFormerStacks } from '../../core/spec/former-apps.ts';
@@ -168,13 +170,25 @@ export class Resolver {
   async #run(request: ResolveRequest): Promise<Outcome> {
     const resolution = new Resolution(this.#deps, request);
     try {
-      const outcome = await this.#keepFormerTemplate(request, await this.#runPipeline(resolution));
+      const current = await this.#addDeclaredDigests(request, await this.#runPipeline(resolution));
+      const outcome = await this.#keepFormerTemplate(request, current);
       this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {
       // Also after a failure, so that the controller retries as soon as the file is fixed.
       this.hostWatch.add(request.stack.name, resolution.fingerprints);
     }
+  }
+
+  /** A restore has to name the anonymous volumes that it creates. The same definition from git must not count as a change. */
+  async #addDeclaredDigests(request: ResolveRequest, { result, model }: Outcome): Promise<Outcome> {
+    const { private: data, enclosed, isolated } = request.variant;
+    if (!data?.anonymous?.length || enclosed || isolated) return { result, model };
+    const variant = { ...request.variant, private: { ...data, anonymous: [] } };
+    const { result: declared } = await this.#runPipeline(new Resolution(this.#deps, { ...request, variant }));
+    const wasEdited = !isDeepStrictEqual([declared.fingerprints, declared.marks], [result.fingerprints, result.marks]);
+    const desired = wasEdited ? result.desired : withDeclaredDigests(result.desired, declared.desired);
+    return { result: { ...result, desired }, model };
   }
 
   /** An upgrade recreates no container, so an app's corrected template waits until its service is recreated anyway. */

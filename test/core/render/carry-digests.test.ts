@@ -1,6 +1,6 @@
 // Digests across Compose versions that spell the same project differently.
 import { describe, expect, it } from 'vitest';
-import { carryDigests } from '../../../src/core/render/carry-digests.ts';
+import { carryDigests, withDeclaredDigests } from '../../../src/core/render/carry-digests.ts';
 import { digestDesired, getServiceDigest } from '../../../src/core/render/desired-digest.ts';
 import { desired, service } from '../diff/builders.ts';
 
@@ -55,4 +55,19 @@ it('keeps the digests that release 0.1.0 stored under Compose 5', () => {
 it('carries nothing within one version', () => {
   const after = resolve('2.40.3', 'one', respelled);
   expect(carryDigests(after, [before])).toEqual(after);
+});
+
+describe('after a restore that named an anonymous volume', () => {
+  const define = (hash) => resolve('2.40.3', hash, [service({ hash })]);
+  const restored = withDeclaredDigests(define('named'), define('declared'));
+
+  it('keeps the digest for as long as git has the archived definition', () => {
+    const followed = carryDigests(define('declared'), [restored]);
+    for (const { services } of [followed, carryDigests(define('declared'), [followed])])
+      expect(services[0]).toMatchObject({ hash: 'declared', digest: 'named', otherHashes: ['named'] });
+  });
+
+  it('changes it for any other definition', () => {
+    expect(carryDigests(define('edited'), [restored]).services.map(getServiceDigest)).toEqual(['edited']);
+  });
 });
