@@ -87,6 +87,28 @@ it('runs a completed pre phase again once a commit changes it', async () => {
   await fleet.until(() => fleet.runs().filter((run) => run === 'deploy failed: pre_update').length === 2);
 });
 
+it('keeps a rollback whose rejected revision had inherited its digest, after a restart', async () => {
+  const { sim } = fleet;
+  async function restartWithNewCompose() {
+    await fleet.stop();
+    sim.world.composeVersion = '6.0.0';
+    sim.crash();
+    const { engine } = sim.deps;
+    const { resolve } = engine;
+    engine.resolve = async (input) => (await resolve(input)).replaceAll('"image"', '"novel": "default", "image"');
+    await fleet.start();
+    await fleet.pass(30_000);
+  }
+  await fleet.deploy(shop());
+  await fleet.deploy(shop({ version: 2 }));
+  await restartWithNewCompose();
+  await sim.run(recordManualRollback(sim.ctx, 'shop', await sim.ctx.reader.read(await sim.source.fetch()), undefined));
+  await sim.run(triggerReconcile(sim.ctx, 'shop', false, 10_000));
+  await fleet.until(() => fleet.condition('Stalled')?.reason === 'RolledBack');
+  await restartWithNewCompose();
+  expect(fleet.container('web')?.spec.image).toBe('windlass-test/web:1');
+});
+
 it('runs a `once` action again after a rollback, whose stall ends with the resume', async () => {
   const hooks = '  pre_update: [{ job: work, once: revision }]\n';
   const { sim } = fleet;

@@ -59,3 +59,14 @@ export function digestDesired({
     );
   return { digest: digest(true), digestUnscaled: digest(false) };
 }
+
+/** Drops the digests that came from an earlier state. Only the deployed commit is sure to inherit them again. */
+export function withoutInheritedDigests(desired: Desired): Desired {
+  const own = {
+    ...desired,
+    services: desired.services.map(({ digest: _inherited, ...service }) => service),
+    networks: desired.networks.map(({ formerHash: _inherited, ...network }) => network),
+    volumes: desired.volumes.map(({ formerHash: _inherited, ...volume }) => volume),
+  };
+  return { ...own, ...digestDesired(own) };
+}

@@ -1,7 +1,7 @@
 // The version of a stack: its resolved services, their inputs and its deploy hooks. A commit changes a stack exactly if
 // it changes this. Versions are never stored, because they also depend on the host's files and secrets.
 import { digestParts } from '../render/content-digests.ts';
-import { digestDesired } from '../render/desired-digest.ts';
+import { digestDesired, withoutInheritedDigests } from '../render/desired-digest.ts';
 import type { Desired } from './desired.ts';
 
 export interface StackVersion {
@@ -13,13 +13,10 @@ export interface StackVersion {
 }
 
 export function toStackVersion(desired: Desired, hooks: string): StackVersion {
-  // Only the deployed commit is sure to inherit the digests of an earlier version of Compose.
-  const services = desired.services.map(({ digest: _inherited, ...service }) => service);
-  const networks = desired.networks.map(({ formerHash: _inherited, ...network }) => network);
-  const volumes = desired.volumes.map(({ formerHash: _inherited, ...volume }) => volume);
+  const { digest, services } = withoutInheritedDigests(desired);
   const empty = { project: desired.project, networks: [], volumes: [], owners: [] };
   return {
-    digest: digestParts(digestDesired({ ...desired, services, networks, volumes }).digest, hooks),
+    digest: digestParts(digest, hooks),
     hooks,
     services: new Map(services.map((one) => [one.name, digestDesired({ ...empty, services: [one] }).digestUnscaled])),
   };

@@ -4,6 +4,7 @@
 import { Fault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
+import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
@@ -46,6 +47,7 @@ export async function recordAutomaticRollback(
   state.stack.rollbacks.put(evaluated.name, {
     ...(earlier ?? {
       digest: evaluated.resolved.desired.digest,
+      ownDigest: withoutInheritedDigests(evaluated.resolved.desired).digest,
       hooks: digestDeployHooks(evaluated),
       revision: evaluated.snapshot.revision.commit,
       instead: applied.revision,
@@ -200,6 +202,7 @@ export async function recordManualRollback(
   state.stack.resumedRollbacks.delete(stack);
   state.stack.rollbacks.put(stack, {
     digest: desired.digest,
+    ownDigest: withoutInheritedDigests(desired).digest,
     hooks: digestDeployHooks({ stack: spec, snapshot, resolved }),
     revision: snapshot.revision.commit,
     instead: commit,

@@ -4,6 +4,7 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
+import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import { describeRollback, type RollbackRecord } from '../../state/records/rollback.ts';
@@ -18,9 +19,13 @@ import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
 import type { StackVersions } from './stack-versions.ts';
 
+const isSameState = ({ digest, ownDigest }: RollbackRecord, { resolved: { desired } }: EvaluatedStack): boolean =>
+  digest === desired.digest || ownDigest === withoutInheritedDigests(desired).digest;
+
 /** Whether this is the version that was rolled back, with the same hooks. */
 export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
-  rollback?.digest === evaluated.resolved.desired.digest &&
+  rollback !== null &&
+  isSameState(rollback, evaluated) &&
   (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
 
 const REVISION_CONFLICTS: ReadonlySet<string> = new Set([
@@ -122,7 +127,7 @@ export class EffectiveRevisions {
   /** A new secret or host file may be the fix too, so any other desired state ends a rollback that is not held. */
   async #isRejected(rollback: RollbackRecord, evaluated: EvaluatedStack): Promise<boolean> {
     if (rollback.isHeld || isRejectedBy(rollback, evaluated)) return true;
-    if (rollback.digest !== evaluated.resolved.desired.digest) return false;
+    if (!isSameState(rollback, evaluated)) return false;
     // The stored digest of the hooks may cover files that they do not read.
     const { name, snapshot } = evaluated;
     return (

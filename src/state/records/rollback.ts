@@ -4,6 +4,8 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 export interface RollbackRecord {
   /** The digest of the desired state that was rolled back. */
   readonly digest: string;
+  /** The same without inherited digests, which it may lose once another revision runs. Absent in older records. */
+  readonly ownDigest?: string;
   /** The digest of its deploy hooks, because a change to those is a fix too. Absent in older records. */
   readonly hooks?: string;
   readonly revision: string;
