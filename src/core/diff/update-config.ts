@@ -28,7 +28,7 @@ const PREFIX = 'deploy.update_config.';
 const UNIT_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1_000, ms: 1 };
 
 /** Compose prints durations as Go does, such as `1m30.5s`. Units below a millisecond count as zero. */
-function parseGoDuration(text: string): number {
+export function parseGoDuration(text: string): number {
   let total = 0;
   for (const [, count, unit = ''] of text.matchAll(/([\d.]+)([^\d.]+)/g)) total += Number(count) * (UNIT_MS[unit] ?? 0);
   return text.startsWith('-') ? 0 : Math.round(total);

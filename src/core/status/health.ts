@@ -55,12 +55,16 @@ function listRelevantContainers(
     .filter((container, index) => index < service.replicas || !hasExited(container));
 }
 
-/** `restarts` maps a container ID to its number of restarts since the deploy began. */
+/**
+ * `restarts` maps a container ID to its number of restarts since the deploy began. `recovering` has the IDs of the
+ * containers whose problems are worth waiting for.
+ */
 export function assessHealth(
   desired: Desired,
   containers: readonly ObservedContainer[],
   applied: Applied | null,
   restarts: ReadonlyMap<string, number> = new Map(),
+  recovering: ReadonlySet<string> = new Set(),
 ): Health {
   const problems: HealthProblem[] = [];
   const roles: Record<string, 'running' | 'completed'> = {};
@@ -79,7 +83,7 @@ export function assessHealth(
       code,
       message: `service ${service.name} ${message}`,
     });
-    failed ||= fatal;
+    failed ||= fatal && !recovering.has(container?.id ?? '');
   };
   for (const service of desired.services) {
     const replicas = listRelevantContainers(service, containers);

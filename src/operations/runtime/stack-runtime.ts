@@ -55,8 +55,11 @@ export interface StackRuntime {
   listReplacedServices(stack: EvaluatedStack): readonly string[];
   /** Observes again at least what the stack's health depends on. */
   observeHealth(stack: EvaluatedStack): Promise<ObservedIndex>;
-  /** Returns a function that assesses the successive evaluations of one stack while it settles. */
-  watchHealth(): (stack: EvaluatedStack) => Health;
+  /**
+   * Returns a function that assesses the successive evaluations of one stack while it settles. The `untouched` services
+   * may need time to notice that the deploy has repaired another one.
+   */
+  watchHealth(untouched: readonly string[]): (stack: EvaluatedStack) => Health;
   /** For a runtime whose updates outlast `apply`: resumes those that have stopped and may go on. Returns whether any did. */
   continueRollout?(stack: EvaluatedStack, ctx: RunContext): Promise<boolean>;
   /** Reads the end of the log that may explain a problem. It never throws. */

@@ -43,7 +43,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const runtime = run.ctx.runtimeFor(planned.stack);
-      const assessHealth = runtime.watchHealth();
+      const assessHealth = runtime.watchHealth(listUntouchedServices(run, payload.stack));
       const timeoutMs =
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
       let deadline = clock.nowMs() + timeoutMs;
@@ -89,6 +89,15 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
     },
     verify: () => {},
   };
+}
+
+/** Lists the services that a deploy leaves alone while it changes others. A heal is never rolled back, so it waits for none. */
+function listUntouchedServices({ stacks, deps }: DeployRun, stack: string): readonly string[] {
+  const planned = stacks.get(stack);
+  if (!planned?.diff.changes.length || deps.store.attempt(stack)?.operation === 'heal') return [];
+  // Starting a stopped container does not change what it runs.
+  const changed = planned.diff.changes.filter(({ repair }) => repair !== 'start').map(({ service }) => service);
+  return planned.resolved.desired.services.map(({ name }) => name).filter((name) => !changed.includes(name));
 }
 
 async function createHealthFault(

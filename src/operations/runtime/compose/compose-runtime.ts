@@ -25,11 +25,9 @@ import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
 import { drainContainers, retireContainers } from './retire.ts';
 import { estimateRolloutMs } from './rollout.ts';
+import { SettleWatch } from './settle-watch.ts';
 import { assessService, startService } from './start-service.ts';
 import { applyOwners, listOwnerCorrections } from './volume-owners.ts';
-
-/** How long a settling deploy waits for the controller to heal a removed container. */
-const MAX_MISSING_MS = 15_000;
 
 export class ComposeRuntime implements StackRuntime {
   readonly usesProjectFolder = true;
@@ -92,32 +90,9 @@ export class ComposeRuntime implements StackRuntime {
     return this.#observer.refreshProject(index, resolved.desired.project);
   }
 
-  /** Only the restarts since the first evaluation count against a container. */
-  watchHealth(): (stack: EvaluatedStack) => Health {
-    const initialRestarts = new Map<string, number>();
-    let missingSinceMs: number | null = null;
-    return ({ resolved: { desired }, index, applied }) => {
-      const containers = listProjectContainers(index, desired.project);
-      const restarts = new Map<string, number>();
-      for (const container of containers) {
-        // Counting from 0 for a container that was not inspected would blame this deploy for its earlier restarts.
-        if (!container.detail) continue;
-        const count = container.detail.restartCount;
-        if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
-        restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
-      }
-      const health = assessHealth(desired, containers, applied, restarts);
-      // If no heal brings a removed container back, the deploy has to fail, so that its retry does.
-      const removed = health.problems.filter(({ containerId }) => containerId === null);
-      const nowMs = this.#deps.clock.nowMs();
-      missingSinceMs = removed.length === 0 ? null : (missingSinceMs ?? nowMs);
-      if (health.state !== 'waiting' || nowMs - (missingSinceMs ?? nowMs) < MAX_MISSING_MS) return health;
-      return {
-        ...health,
-        state: 'failed',
-        problems: removed.map((problem) => ({ ...problem, code: 'SERVICE_CRASHED' })),
-      };
-    };
+  watchHealth(untouched: readonly string[]): (stack: EvaluatedStack) => Health {
+    const watch = new SettleWatch(this.#deps.clock, untouched);
+    return (stack) => watch.assess(stack);
   }
 
   async readLogTail({ containerId }: HealthProblem): Promise<readonly string[]> {

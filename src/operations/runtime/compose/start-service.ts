@@ -15,15 +15,16 @@ import { stopPredecessors } from './removals.ts';
 /** Docker too takes a container as started once it has run this long. */
 const PROVEN_MS = 10_000;
 
+/** A container in a restart loop runs for a moment each time. */
+export const hasJustRestarted = ({ detail }: ObservedContainer, nowMs: number): boolean =>
+  detail !== null && detail.restartCount > 0 && Math.abs(nowMs - Date.parse(detail.startedAt)) < PROVEN_MS;
+
 export function assessService({ index, resolved }: EvaluatedStack, name: string): Availability {
   const alive = listProjectContainers(index, resolved.desired.project).filter(
     ({ service, state, health }) => service === name && state === 'running' && health !== 'unhealthy',
   );
-  const works = ({ health, detail }: ObservedContainer): boolean => {
-    if (health !== 'none') return health === 'healthy';
-    // A container in a restart loop runs for a moment each time.
-    return !detail?.restartCount || Math.abs(index.observed.atMs - Date.parse(detail.startedAt)) >= PROVEN_MS;
-  };
+  const works = (container: ObservedContainer): boolean =>
+    container.health === 'none' ? !hasJustRestarted(container, index.observed.atMs) : container.health === 'healthy';
   return alive.some(works) ? 'working' : alive.length > 0 ? 'starting' : 'down';
 }
 
