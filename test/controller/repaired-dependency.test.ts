@@ -1,13 +1,14 @@
 // A commit repairs `web`, while `app`, which it leaves alone, is still failing for lack of it.
 import { describe, expect, it } from 'vitest';
 import { behaviours } from '../sim/docker/behaviour.ts';
-import { HookFleet, shop } from './hook-fleet.ts';
+import { HookFleet, job, shop } from './hook-fleet.ts';
 
 const fleet = new HookFleet();
 const CHECK = 'healthcheck: { test: "true", interval: 10s, timeout: 2s }';
 const base = {
   web: CHECK,
-  services: `  app: { image: "windlass-test/web:1", restart: always, ${CHECK} }\n`,
+  services: `  app: { image: "windlass-test/web:1", restart: always, ${CHECK} }
+  tool: { image: "windlass-test/web:1", depends_on: [web] }\n`,
   settings: 'onFailure: rollback\n',
 };
 
@@ -19,17 +20,17 @@ async function startFailing(behaviour, forMs) {
   await fleet.pass(forMs);
 }
 
-async function startFix() {
-  const commit = fleet.sim.source.push(shop({ ...base, version: 2 }));
+async function startFix(more = {}) {
+  const commit = fleet.sim.source.push(shop({ ...base, version: 2, ...more }));
   await fleet.start();
   await fleet.until(() => fleet.container('web')?.spec.image.endsWith(':2'));
   await fleet.until(() => fleet.container('web')?.health === 'healthy');
   return commit;
 }
 
-async function expectDeployed(commit) {
+async function expectDeployed(commit, phases = '') {
   await fleet.until(() => fleet.condition()?.status === 'True' && fleet.condition()?.revision === commit);
-  expect(fleet.runs()).toEqual(['deploy succeeded: ', 'deploy succeeded: ']);
+  expect(fleet.runs()).toEqual([`deploy succeeded: ${phases}`, 'deploy succeeded: ']);
 }
 
 describe('the deploy waits for an untouched service', () => {
@@ -42,6 +43,14 @@ describe('the deploy waits for an untouched service', () => {
     const commit = await startFix();
     fleet.sim.world.setBehaviour('shop/app', behaviours.serve);
     await expectDeployed(commit);
+  });
+
+  it('if a pre hook has already started the repaired one', async () => {
+    await startFailing(behaviours.crashLoop, 30_000);
+    fleet.sim.world.kill('shop-web-1');
+    const commit = await startFix({ hooks: '  pre_update: [{ job: work }]\n', work: job('true', 'service: tool\n') });
+    fleet.sim.world.setBehaviour('shop/app', behaviours.serve);
+    await expectDeployed(commit, 'pre_update');
   });
 
   it('until its next health check', async () => {
