@@ -82,7 +82,7 @@ it('does not count the earlier restarts of a container that the first sample did
   expect(await apply()).toBe(0);
   const { desired } = sim.deps.store.applied('shop')!;
   const [container] = await sim.deps.engine.observeProject('shop');
-  const assess = new ComposeRuntime(sim.deps, new EngineObserver(sim.deps, () => false)).watchHealth();
+  const assess = new ComposeRuntime(sim.deps, new EngineObserver(sim.deps, () => false)).watchHealth([]);
   const sample = (restartCount: number | null): string => {
     const detail = restartCount === null ? null : { ...container!.detail!, restartCount };
     const containers = [{ ...container!, detail }];
