@@ -67,3 +67,15 @@ it.each(['crashLoop', 'unhealthy'])('the deploy fails well before its timeout if
   await startFix();
   await fleet.until(() => fleet.runs().includes('deploy failed: '));
 });
+
+it('does not wait for a service that worked before the deploy', async () => {
+  await fleet.deploy(shop(base));
+  const { world, deps } = fleet.sim;
+  const { up } = deps.engine;
+  deps.engine.up = async (input) => {
+    await up(input);
+    world.setHealth('shop-app-1', 'unhealthy');
+  };
+  fleet.sim.source.push(shop({ ...base, version: 2 }));
+  await fleet.until(() => fleet.runs().includes('deploy failed: '), 8_000);
+});

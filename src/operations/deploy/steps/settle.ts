@@ -3,6 +3,7 @@
 
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isSameDefinition } from '../../../core/render/desired-digest.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
@@ -43,7 +44,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const runtime = run.ctx.runtimeFor(planned.stack);
-      const assessHealth = runtime.watchHealth(listUntouchedServices(run, payload.stack));
+      const assessHealth = runtime.watchHealth(listUntouchedFailures(run, payload.stack));
       const timeoutMs =
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
       let deadline = clock.nowMs() + timeoutMs;
@@ -91,13 +92,21 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
   };
 }
 
-/** Lists the services that a deploy leaves alone while it changes others. A heal is never rolled back, so it waits for none. */
-function listUntouchedServices({ stacks, deps }: DeployRun, stack: string): readonly string[] {
+/**
+ * Lists the services that did not work before the deploy, and that it leaves alone while it changes others. A heal is
+ * never rolled back, so it waits for none.
+ */
+function listUntouchedFailures({ stacks, deps, ctx }: DeployRun, stack: string): readonly string[] {
   const planned = stacks.get(stack);
-  if (!planned?.diff.changes.length || deps.store.attempt(stack)?.operation === 'heal') return [];
+  if (!planned?.applied || planned.diff.changes.length === 0 || deps.store.attempt(stack)?.operation === 'heal')
+    return [];
+  const deployed = new Map(planned.applied.desired.services.map((service) => [service.name, service]));
   // Starting a stopped container does not change what it runs.
   const changed = planned.diff.changes.filter(({ repair }) => repair !== 'start').map(({ service }) => service);
-  return planned.resolved.desired.services.map(({ name }) => name).filter((name) => !changed.includes(name));
+  return planned.resolved.desired.services
+    .filter((service) => !changed.includes(service.name) && isSameDefinition(deployed.get(service.name), service))
+    .map(({ name }) => name)
+    .filter((name) => ctx.runtimeFor(planned.stack).assessService(planned, name) !== 'working');
 }
 
 async function createHealthFault(
