@@ -1,6 +1,6 @@
 // The forge contract, detection and `windlass doctor` against a real Gitea.
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -110,6 +110,24 @@ it('counts an AGit pull request from a reader as a fork', async () => {
   const [newest] = await forge.listOpenPullRequests('main');
   expect(newest).toMatchObject({ title: 'AGit', isFork: true });
   expect(await forge.getPullRequest(newest!.number)).toMatchObject({ isFork: true });
+});
+
+it('opens a pull request right after the first push to a repository', async () => {
+  const url = (await gitea.createRepository(reader, 'new')).urlFor(reader);
+  const { forge } = (await connectForge(url, { env: {}, readCredential: async () => null }))!;
+  const identity = ['-c', 'user.name=r', '-c', `user.email=${reader.email}`];
+  const git = (...args: string[]) =>
+    run('git', [...identity, ...args], { cwd: join(folder, 'new'), env: { PATH: process.env['PATH'], HOME: folder } });
+  mkdirSync(join(folder, 'new'));
+  await git('init');
+  for (const message of ['one', 'two']) await git('commit', '--allow-empty', '-m', message);
+
+  // The request starts before the push ends, so Gitea cannot have recorded that push yet.
+  const [created] = await Promise.all([
+    forge!.createPullRequest({ headBranch: 'setup', baseBranch: 'main', title: 'Set up', body: '' }),
+    git('push', url, 'HEAD~:refs/heads/main', 'HEAD:refs/heads/setup'),
+  ]);
+  expect(created).toMatchObject({ headBranch: 'setup', state: 'open' });
 });
 
 it("uses the token in a remote's URL", async () => {

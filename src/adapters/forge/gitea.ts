@@ -1,9 +1,14 @@
 // The API of Gitea and Forgejo, which follows GitHub's in most fields.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Fault } from '../../core/fault.ts';
 import type { PullRequest } from '../../ports/forge.ts';
 import { PAGE_SIZE } from './api-client.ts';
 import { buildStatusBody, containsStatus, parsePullRequest as parseGitHubPullRequest } from './github.ts';
 import type { JsonValue } from './json-value.ts';
 import { type Platform, readTokenUser } from './platform.ts';
+
+const FIRST_PUSH_WAIT_MS = 30_000;
+const FIRST_PUSH_POLL_MS = 250;
 
 export function createPlatform(repository: string): Platform {
   const root = `/repos/${repository}`;
@@ -21,6 +26,18 @@ export function createPlatform(repository: string): Platform {
     buildOpenQuery: (baseBranch) => ({ state: 'open', base_branch: baseBranch, limit: PAGE_SIZE }),
     recentlyMergedQuery: { state: 'closed', sort: 'recentupdate', limit: 30 },
     buildCommitPullRequestsPath: (commit) => `${root}/commits/${commit}/pull`,
+    // Gitea records a push in the background. While the repository counts as empty, its pull requests respond with 404.
+    async waitForFirstPush(api, signal) {
+      const untilMs = Date.now() + FIRST_PUSH_WAIT_MS;
+      while ((await api.send({ path: root, signal })).json.at('empty').raw === true) {
+        if (Date.now() > untilMs)
+          throw new Fault(
+            'FORGE_UNREACHABLE',
+            `the forge still reports ${repository} as empty, ${FIRST_PUSH_WAIT_MS / 1000} s after the push`,
+          );
+        await sleep(FIRST_PUSH_POLL_MS);
+      }
+    },
     buildCreateBody: ({ headBranch, baseBranch, title, body }) => ({ head: headBranch, base: baseBranch, title, body }),
     parsePullRequest,
 

@@ -89,6 +89,7 @@ class HttpForge implements Forge {
   }
 
   async createPullRequest(fields: NewPullRequest, signal?: AbortSignal): Promise<PullRequest> {
+    await this.#platform.waitForFirstPush?.(this.#api, signal);
     const request: ApiRequest = {
       method: 'POST',
       path: this.#platform.pullRequestsPath,

@@ -22,6 +22,8 @@ export interface Platform extends ApiConventions {
   readonly recentlyMergedQuery: NonNullable<ApiRequest['query']>;
   /** The path that returns the pull request of a commit, or a list of them. */
   buildCommitPullRequestsPath(commit: string): string;
+  /** For a forge that takes pull requests only some time after the repository's first push. */
+  waitForFirstPush?(api: ApiClient, signal?: AbortSignal): Promise<void>;
   buildCreateBody(request: NewPullRequest): unknown;
   /** Returns null while the pull request has no head commit. */
   parsePullRequest(json: JsonValue): PullRequest | null;
