@@ -25,9 +25,24 @@ export async function benchRestore(): Promise<readonly Row[]> {
     const archive = runWindlass(fleet, 'backup', name).trim();
     timeShell(`${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -o ${packed}`);
 
-    const [ours, inContainer, onHost]: [number[], number[], number[]] = [[], [], []];
+    const plain = join(fleet.dir, 'peer.tar');
+    timeShell(`zstd -dq ${packed} -o ${plain}`);
+    // A restore checks the stored bytes before it starts, and both digests during the extraction.
+    const sameChecks = `set -e; openssl dgst -sha256 ${packed}
+      openssl dgst -sha256 ${packed} ${plain} & zstd -dcq ${packed} | tar -C ${peerFolder} -xf -; wait $!
+      sync -f ${peerFolder} & tar -C ${peerFolder} -b 128 -cf - . | wc -c; wait $!
+      ${DOCKER_RUN} ${IMAGE} true`;
+
+    const [ours, inContainer, onHost, floor]: [number[], number[], number[], number[]] = [[], [], [], []];
     // No measurement must pay for the writes or deletions of the one before.
     const flush = () => execFileSync('sync');
+    const timeOnHost = (script: string): number => {
+      mkdirSync(peerFolder);
+      flush();
+      const elapsedMs = timeShell(script);
+      rmSync(peerFolder, { recursive: true });
+      return elapsedMs;
+    };
     for (let run = 0; run < RUNS; run++) {
       flush();
       inContainer.push(
@@ -36,10 +51,10 @@ export async function benchRestore(): Promise<readonly Row[]> {
         ),
       );
       docker('volume', 'rm', peerVolume);
-      mkdirSync(peerFolder);
-      flush();
-      onHost.push(timeShell(`zstd -dcq ${packed} | tar -C ${peerFolder} -xf - && sync -f ${peerFolder}`));
-      rmSync(peerFolder, { recursive: true });
+      onHost.push(timeOnHost(`zstd -dcq ${packed} | tar -C ${peerFolder} -xf - && sync -f ${peerFolder}`));
+      // The digest of the tar must not pay for a read from the disk, because a restore takes it from the stream.
+      timeShell(`cat ${plain} >/dev/null`);
+      floor.push(timeOnHost(sameChecks));
 
       docker('exec', container, 'sh', '-c', 'echo overwritten >/data/mark');
       const request = ['--archive', archive, '--id', `run-${run}`, '--safety', 'none', '--reason', 'bench'];
@@ -64,6 +79,13 @@ export async function benchRestore(): Promise<readonly Row[]> {
         peer: 'zstd -d | tar -x && sync',
         ...compareTimes(median(ours), median(onHost), BUDGET),
         note: 'the same runs, beside an extraction into a folder of the host',
+      },
+      {
+        bench: 'restore-beside-same-checks',
+        ...shared,
+        peer: 'openssl, zstd, tar and docker run',
+        ...compareTimes(median(ours), median(floor), null),
+        note: 'the same runs, beside native programs that take the same digests, read the data back and start a container',
       },
     ];
   } finally {

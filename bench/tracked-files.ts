@@ -79,12 +79,17 @@ export async function benchTrackedFiles(): Promise<readonly Row[]> {
     runWindlass(fleet, 'apply', '--yes');
     if (docker('exec', `${name}-web-1`, 'sh', '-c', 'find /site -type f | wc -l') !== String(FILES + 1))
       throw new Error('the site was not deployed');
+    const scan = `find ${site} -printf '%p %s %C@ %i\\n' | openssl dgst -sha256`;
+    const bothCopies = `set -e; git -C ${fleet.repo} archive main | tee peer.git.tar | openssl dgst -sha256 &
+      ${scan}; tar -C ${site} --sort=name -cf - . | zstd -q -3 -T1 | tee peer.zst | openssl dgst -sha256
+      ${scan}; wait $!; sync peer.zst peer.git.tar`;
     const runs = Array.from({ length: RUNS }, () => ({
       onHost: timeCommand(fleet, `tar -C ${site} -cf peer.tar . && sync peer.tar`),
       inContainer: timeCommand(
         fleet,
         `${DOCKER_RUN} -v ${site}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o peer.zst && sync peer.zst`,
       ),
+      bothCopies: timeCommand(fleet, bothCopies),
       first: timeFirstBackup(),
       unchanged: timeBackup(),
     }));
@@ -102,6 +107,16 @@ export async function benchTrackedFiles(): Promise<readonly Row[]> {
     return [
       compare('tracked-files', get('first'), inContainer, get('inContainer'), method),
       compare('tracked-files-beside-host-tar', get('first'), 'tar -cf && sync', get('onHost'), 'the same runs'),
+      {
+        ...compare(
+          'tracked-files-beside-same-copies',
+          get('first'),
+          'git archive, find, tar, zstd and openssl',
+          get('bothCopies'),
+          'the same runs, beside native programs that store both copies and scan the folder twice',
+        ),
+        budgetMs: null,
+      },
       compare('tracked-files-unchanged', get('unchanged'), inContainer, get('inContainer'), 'the next backup'),
       {
         ...compare('tracked-files-floor', floor, 'tar -cf && sync', get('onHost'), 'ours with one file'),
