@@ -3,7 +3,7 @@
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
 import { Fault } from '../../core/fault.ts';
-import { type BackupConfig, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { type BackupConfig, isOptedOut, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { OperationContext } from '../context.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
@@ -61,6 +61,9 @@ export function dumpsInHooks(stack: LoadedStack): boolean {
   const { dump = [], restore = [] } = getBackupSettings(stack);
   return dump.length === 0 && restore.length + (stack.hooks['pre_backup'] ?? []).length > 0;
 }
+
+/** Whether the stack has `backup.schedule: never`. Throws InvalidStack. */
+export const optsOutOfBackups = (stack: LoadedStack): boolean => isOptedOut(loadBackupSpec(stack), stack.backup);
 
 const settingsCache = new WeakMap<LoadedStack, BackupConfig>();
 

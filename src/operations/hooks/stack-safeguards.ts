@@ -6,7 +6,8 @@ import type { State } from '../../state/state.ts';
 
 /** The schedule counts too, because the record of the last backup is lost with the state. */
 export const hasBackups = (state: State, stack: LoadedStack): boolean =>
-  state.stack.lastBackups.get(stack.name) !== null || readBackupSettings(stack).schedule !== undefined;
+  stack.backup?.schedule !== 'never' &&
+  (state.stack.lastBackups.get(stack.name) !== null || readBackupSettings(stack).schedule !== undefined);
 
 export const findStackSafeguards = (state: State, stack: LoadedStack): Safeguards | undefined =>
   findSafeguards(stack, () => hasBackups(state, stack));

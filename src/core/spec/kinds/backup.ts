@@ -38,12 +38,22 @@ export type BackupConfig = Static<typeof BackupSettings>;
 export const hasDumpJobs = (settings: BackupConfig | null): boolean =>
   (settings?.dump ?? settings?.restore) !== undefined;
 
-/** The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. */
+/** Whether `schedule: never` says that the stack needs no backups. */
+export const isOptedOut = (app: Backup | null, stack: BackupConfig | null): boolean =>
+  (stack?.schedule ?? app?.schedule) === 'never';
+
+/**
+ * The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. A schedule of `never`
+ * is left out of the result.
+ */
 export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
   const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
+  const drill = stack?.drill ?? (stack?.schedule === 'never' ? undefined : app?.drill);
   const all = {
     ...app,
     ...stack,
+    ...(isOptedOut(app, stack) && { schedule: undefined }),
+    drill: drill?.schedule === 'never' ? undefined : drill,
     quiesce: merged('quiesce'),
     exclude: merged('exclude'),
     // An archive without the app's dump is not restorable.
@@ -59,10 +69,9 @@ function checkBackupSchedules(
   settings: BackupConfig,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {
-  return [
-    ...checkSchedule(settings.schedule, ['schedule'], place),
-    ...checkSchedule(settings.drill?.schedule, ['drill', 'schedule'], place),
-  ];
+  const check = (schedule: BackupConfig['schedule'], at: readonly string[]): readonly Diagnostic[] =>
+    schedule === 'never' ? [] : checkSchedule(schedule, at, place);
+  return [...check(settings.schedule, ['schedule']), ...check(settings.drill?.schedule, ['drill', 'schedule'])];
 }
 
 /** Checks what the schema cannot express: valid schedules, and that the named jobs and services exist. */

@@ -4,6 +4,7 @@ import { type Static, Type } from 'typebox';
 import { DATABASE_KINDS } from '../../databases/recipe.ts';
 import { Version } from './app.ts';
 import {
+  Cron,
   Duration,
   documentHeader,
   Identifier,
@@ -12,7 +13,6 @@ import {
   oneOf,
   Port,
   Service,
-  scheduleOf,
   strict,
   Timestamp,
   Window,
@@ -147,6 +147,11 @@ export const Databases = mapOf(
 
 const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
 
+const scheduleOrNever = (work: string, purpose: string) =>
+  Type.Union([Cron, ZonedCron, Type.Literal('never')], {
+    description: `when to ${work}: a cron expression in UTC, a map of \`cron\` and \`timezone\`, or \`never\` ${purpose}`,
+  });
+
 export const BackupSettings = Type.Object(
   {
     dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
@@ -187,7 +192,7 @@ export const BackupSettings = Type.Object(
         description: 'the external volumes that are backed up and restored, by their key in the Compose file',
       }),
     ),
-    schedule: Type.Optional(scheduleOf('back up')),
+    schedule: Type.Optional(scheduleOrNever('back up', 'to opt out of backups and of the warnings about them')),
     keep: Type.Optional(
       Type.Object(
         {
@@ -200,7 +205,10 @@ export const BackupSettings = Type.Object(
       ),
     ),
     drill: Type.Optional(
-      Type.Object({ schedule: scheduleOf('drill') }, { ...strict, description: 'the schedule of restore drills' }),
+      Type.Object(
+        { schedule: scheduleOrNever('drill', 'to override a default') },
+        { ...strict, description: 'the schedule of restore drills' },
+      ),
     ),
     reuse: Type.Optional(
       Type.Boolean({

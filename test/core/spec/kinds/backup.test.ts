@@ -47,6 +47,15 @@ describe('backup.yaml', () => {
     expect(checkText('Backup', 'README.md', example ?? '').diagnostics).toEqual([]);
   });
 
+  it.each([
+    ['schedule: never', { drill: undefined, schedule: undefined }],
+    ['schedule: never\ndrill: { schedule: "0 6 * * 0" }', { drill: { schedule: '0 6 * * 0' }, schedule: undefined }],
+    ['drill: { schedule: never }', { drill: undefined, schedule: '0 3 * * *' }],
+  ])('loses its schedules to a stack with %j', (own, expected) => {
+    const { drill, schedule } = mergeBackupSettings(backup(FULL_CONFIG), backup(own));
+    expect({ drill, schedule }).toEqual(expected);
+  });
+
   it('is parsed with all its keys', () => {
     expect(backup(FULL_CONFIG)).toMatchObject({
       quiesce: { web: 'pause' },
