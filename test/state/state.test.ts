@@ -52,6 +52,7 @@ const KEYS = {
     backupSchedules: 'backup-schedule/',
     backupFailures: 'backup-failing/',
     lastBackups: 'last-backup/',
+    dumpProofs: 'dump-proofs/',
     reusablePayloads: 'reusable-payloads/',
     quiesced: 'quiesced/',
     moveMarkers: 'moving/',
@@ -97,6 +98,7 @@ const KEYS = {
     restoredBlobs: 'restored-blob/',
     groupBackups: 'grouping/',
     activeDrills: 'drilling/',
+    activeProofs: 'proving/',
     drillClaims: 'drill-claim/',
     replicatedAtMs: 'replica-last/',
     replicaOnlyIds: 'replica-only/',
@@ -192,7 +194,8 @@ describe('clearStack', () => {
     'job-stop/',
     'job-waiter/',
   ];
-  const toKey = (prefix: string, stack: string): string => prefix + stack + (NESTED.includes(prefix) ? '/files' : '');
+  const toKey = (prefix: string, stack: string): string =>
+    prefix + stack + ([...NESTED, 'dump-proofs/'].includes(prefix) ? '/files' : '');
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
@@ -216,6 +219,7 @@ describe('clearStack', () => {
     [
       'purge',
       [
+        'dump-proofs/',
         'reusable-payloads/',
         'installing/',
         'compose-outputs/',
@@ -239,6 +243,7 @@ describe('clearStack', () => {
     [
       'drill-end',
       [
+        'dump-proofs/',
         'kept-secrets/',
         'installing/',
         'compose-outputs/',

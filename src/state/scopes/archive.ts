@@ -3,6 +3,7 @@ import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingReplica, GroupBackupProgress } from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
+import type { ActiveProof } from '../records/dump-proof.ts';
 import type { SyntheticCommit } from '../records/synthetic-commit.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
@@ -39,6 +40,8 @@ export function defineArchiveScope(store: StateStore) {
     groupBackups: new Repository<GroupBackupProgress>(store, 'grouping/'),
     /** By drill ID. */
     activeDrills: new Repository<ActiveDrillRecord>(store, 'drilling/'),
+    /** By the name of the container that replays a dump for a backup. */
+    activeProofs: new Repository<ActiveProof>(store, 'proving/'),
     /** When a rehearsal last asked for the drill lease, by node. */
     drillClaims: new Repository<number>(store, 'drill-claim/'),
 

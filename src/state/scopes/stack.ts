@@ -18,6 +18,7 @@ import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule } from '../records/backup.ts';
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
+import type { DumpProofs } from '../records/dump-proof.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
 import type { BuiltImage, ImageCheck, UnpinnedImages } from '../records/images.ts';
 import type { JobPause, JobRecord } from '../records/job.ts';
@@ -122,6 +123,8 @@ export function defineStackScope(store: StateStore) {
     backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),
     backupFailures: define<FailingBackup>('backup-failing/'),
     lastBackups: define<LastBackup>('last-backup/'),
+    /** The ID is `STACK/SERVICE`. It survives an uninstall, because the archives do. */
+    dumpProofs: define<DumpProofs>('dump-proofs/', { isNested: true, clearOn: ['purge', 'drill-end'] }),
     reusablePayloads: define<readonly ReusablePayload[]>('reusable-payloads/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),

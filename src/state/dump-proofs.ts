@@ -1,0 +1,89 @@
+// Remembers which dumps of a database have been replayed, and why its newest archive has none that is proven.
+import type { DumpProblem, DumpProofs, ReplayedDump } from './records/dump-proof.ts';
+import type { State } from './state.ts';
+
+const MAX_REPLAYED = 20;
+
+export interface StackDatabase {
+  readonly stack: string;
+  readonly service: string;
+}
+
+const toId = ({ stack, service }: StackDatabase): string => `${stack}/${service}`;
+
+export const readDumpProofs = (state: State, database: StackDatabase): DumpProofs =>
+  state.stack.dumpProofs.get(toId(database)) ?? { replayed: [] };
+
+/** By service. */
+export const listDumpProofs = (state: State, stack: string): ReadonlyMap<string, DumpProofs> =>
+  new Map([...state.stack.dumpProofs.entries(`${stack}/`)].map(([id, proofs]) => [id.slice(stack.length + 1), proofs]));
+
+/** Data alone can fail a replay, so after a failure no earlier replay of the same schema counts. */
+export const hasFailed = ({ problem }: DumpProofs): boolean => problem !== undefined && problem.kind !== 'unproven';
+
+const isSameKind = (a: ReplayedDump, b: ReplayedDump): boolean => a.schema === b.schema && a.image === b.image;
+
+export const isProven = (proofs: DumpProofs, dump: ReplayedDump): boolean =>
+  !hasFailed(proofs) && proofs.replayed.some((other) => isSameKind(other, dump));
+
+/** A replay ends the problem that was about this schema, or about this very dump. */
+export function recordReplay(state: State, database: StackDatabase, dump: ReplayedDump): void {
+  const proofs = readDumpProofs(state, database);
+  const { problem, untried } = proofs;
+  const replayed = [dump, ...proofs.replayed.filter((other) => other.dump !== dump.dump)].slice(0, MAX_REPLAYED);
+  const isSolved =
+    problem?.kind === 'unproven'
+      ? untried && (isSameKind(untried, dump) || untried.dump === dump.dump)
+      : problem?.kind === 'failed' && proofs.failedDump === dump.dump;
+  state.stack.dumpProofs.put(toId(database), isSolved ? { replayed } : { ...proofs, replayed });
+}
+
+/** `dump` is the digest of the blob. A database that is already archived as files keeps that problem. */
+export function recordFailedReplay(
+  state: State,
+  database: StackDatabase,
+  { dump, reason, atMs }: { readonly dump: string; readonly reason: string; readonly atMs: number },
+): void {
+  const proofs = readDumpProofs(state, database);
+  const problem =
+    proofs.problem?.kind === 'files' ? proofs.problem : { kind: 'failed' as const, reason, sinceMs: atMs };
+  const replayed = proofs.replayed.filter((other) => other.dump !== dump);
+  state.stack.dumpProofs.put(toId(database), { replayed, problem, failedDump: dump });
+}
+
+/** Stores what a finished backup has found, or null for no problem. Returns whether the problem is a new one. */
+export function recordDumpProblem(
+  state: State,
+  database: StackDatabase,
+  problem: DumpProblem | null,
+  untried?: ReplayedDump,
+): boolean {
+  const { replayed, problem: previous } = readDumpProofs(state, database);
+  if (!problem) {
+    if (previous) state.stack.dumpProofs.put(toId(database), { replayed });
+    return false;
+  }
+  const isNew = previous?.kind !== problem.kind;
+  const sinceMs = isNew ? problem.sinceMs : previous.sinceMs;
+  state.stack.dumpProofs.put(toId(database), {
+    replayed,
+    problem: { ...problem, sinceMs },
+    ...(untried && { untried }),
+  });
+  return isNew;
+}
+
+export function describeDumpProblem(service: string, { kind, reason }: Pick<DumpProblem, 'kind' | 'reason'>): string {
+  if (kind === 'unproven') return `the dump of database ${service} is unproven, because it was not replayed: ${reason}`;
+  if (kind === 'files') return `database ${service} is backed up as stopped files instead of a dump: ${reason}`;
+  return `the dump of database ${service} does not restore, so the next backup takes its stopped files: ${reason}`;
+}
+
+/** Reads only the stored state. */
+export const listDumpProblems = (
+  state: State,
+  stack: string,
+): readonly (DumpProblem & { readonly service: string; readonly message: string })[] =>
+  [...listDumpProofs(state, stack)].flatMap(([service, { problem }]) =>
+    problem ? { ...problem, service, message: describeDumpProblem(service, problem) } : [],
+  );

@@ -1,0 +1,39 @@
+// What is known about whether the dumps of one database can be replayed.
+
+export interface ReplayedDump {
+  /** The digest of the dump's blob. */
+  readonly dump: string;
+  /** The digest of its definitions. */
+  readonly schema: string;
+  /** The ID of the image whose server replayed it. */
+  readonly image: string;
+}
+
+export interface DumpProblem {
+  /**
+   * - `unproven`: the newest archive has a dump that could not be tried.
+   * - `failed`: a replay has failed, so the next backup takes the server's files.
+   * - `files`: the newest archive has the server's files, because the dump or its replay failed.
+   */
+  readonly kind: 'unproven' | 'failed' | 'files';
+  /** It names no table, so it may be published. */
+  readonly reason: string;
+  readonly sinceMs: number;
+}
+
+export interface DumpProofs {
+  /** Newest first. */
+  readonly replayed: readonly ReplayedDump[];
+  /** The dump that `unproven` is about. */
+  readonly untried?: ReplayedDump;
+  /** The digest of the blob that `failed` is about. */
+  readonly failedDump?: string;
+  readonly problem?: DumpProblem;
+}
+
+/** Stored before the container of a proof is created, and deleted after its removal. */
+export interface ActiveProof {
+  readonly stack: string;
+  /** On Swarm, this is the node of the database's task. */
+  readonly node: string;
+}
