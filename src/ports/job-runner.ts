@@ -15,6 +15,16 @@ export interface Terminal {
   readonly openTty?: (onSize: (columns: number, rows: number) => void) => void;
 }
 
+/** A file or folder that is copied into a job's container before it starts. */
+export interface JobFile {
+  readonly path: string;
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  /** Null for a folder. */
+  readonly content: string | Uint8Array | null;
+}
+
 export interface JobInput {
   /** Leaves the start of the container to `attach`. */
   readonly interactive?: { readonly hasTty: boolean } | undefined;
@@ -40,6 +50,13 @@ export interface JobInput {
   readonly links?: readonly JobLink[];
   /** The mounts, in Compose's short syntax. */
   readonly volumes: readonly string[] | null;
+  /** They are copied in this order, also into the job's volumes. */
+  readonly files?: readonly JobFile[];
+  /**
+   * Set for a second instance of a server. It gets its service's `init` and limits, and the kernel kills it before the
+   * live one if the host runs out of memory.
+   */
+  readonly isExpendableServer?: boolean;
   /** How long the exited container is kept. With null it is kept until the next job of the same owner. */
   readonly ttlMs: number | null;
 }

@@ -17,21 +17,23 @@ export type SideRole = (typeof SIDE_ROLES)[number];
 export const toSideName = (project: string, service: string, role: SideRole): string =>
   `${project}-${service}-upgrade-${role}`;
 
-/** The model's service defines the whole container. Returns its name. */
+export interface SideContainer extends Pick<JobInput, 'name' | 'desired' | 'model' | 'files' | 'isExpendableServer'> {
+  readonly service: string;
+  readonly image: string;
+}
+
+/** The model's service defines the whole container. It replaces an earlier container of that name. */
 export async function startSideContainer(
   { jobs, settings }: Dependencies,
-  role: SideRole,
-  input: Pick<JobInput, 'desired' | 'model'> & { readonly service: string; readonly image: string },
+  input: SideContainer,
   signal: AbortSignal,
-): Promise<string> {
-  const name = toSideName(input.desired.project, input.service, role);
+): Promise<void> {
   const inherited = { entrypoint: null, command: null, user: null, workingDir: null, networks: null, volumes: null };
-  await jobs.remove(name, signal);
+  await jobs.remove(input.name, signal);
   await jobs.start(
-    { ...input, ...inherited, name, owner: name, home: getStacksDir(settings.stateDir), environment: {}, ttlMs: null },
+    { ...input, ...inherited, owner: input.name, home: getStacksDir(settings.stateDir), environment: {}, ttlMs: null },
     signal,
   );
-  return name;
 }
 
 export interface Tool {
@@ -55,12 +57,13 @@ export async function runTool(
     if (data) mountData(project, service, data, '/data');
   });
   const output: string[] = [];
+  const name = toSideName(desired.project, service, 'tool');
   try {
-    const name = await startSideContainer(deps, 'tool', { desired, model, service, image }, signal);
+    await startSideContainer(deps, { name, desired, model, service, image }, signal);
     const exitCode = await deps.jobs.watch(name, ({ text }) => output.length < MAX_LINES && output.push(text), signal);
     return { exitCode, output };
   } finally {
-    await deps.jobs.remove(toSideName(desired.project, service, 'tool'), AbortSignal.timeout(TOOL_TIMEOUT_MS));
+    await deps.jobs.remove(name, AbortSignal.timeout(TOOL_TIMEOUT_MS));
   }
 }
 

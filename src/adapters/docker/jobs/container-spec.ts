@@ -16,7 +16,7 @@ import { createsHostPath, type MountOptions, toComposeMount } from '../../../cor
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import type { Sandbox } from '../../../core/state/desired.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
-import type { JobInput } from '../../../ports/job-runner.ts';
+import type { JobFile, JobInput } from '../../../ports/job-runner.ts';
 import { composeLabel } from '../api/objects.ts';
 
 export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl' } as const;
@@ -41,15 +41,7 @@ export interface JobContainerMount {
   readonly options: MountOptions;
 }
 
-export interface JobContainerFile {
-  readonly path: string;
-  readonly mode: number;
-  readonly uid: number;
-  readonly gid: number;
-  readonly content: string;
-}
-
-/** A job never inherits its service's ports, labels, aliases, healthcheck, restart policy or resource limits. */
+/** A job never inherits its service's ports, labels, aliases, healthcheck or restart policy. Only a server gets its limits. */
 export interface JobContainerSpec {
   readonly name: string;
   readonly image: string;
@@ -65,7 +57,7 @@ export interface JobContainerSpec {
   readonly mounts: readonly JobContainerMount[];
   readonly volumesFrom: readonly VolumesFrom[];
   /** Configs and secrets that have no host file to mount and are copied into the container. */
-  readonly files: readonly JobContainerFile[];
+  readonly files: readonly JobFile[];
   readonly labels: Readonly<Record<string, string>>;
   /** The resolved service, which supplies further settings such as capabilities and DNS. */
   readonly service: ComposeService;
@@ -73,6 +65,7 @@ export interface JobContainerSpec {
   readonly project: ComposeProject;
   readonly sandbox?: Sandbox | undefined;
   readonly interactive?: JobInput['interactive'];
+  readonly isExpendableServer?: boolean | undefined;
 }
 
 /** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
@@ -121,6 +114,7 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
     project,
     sandbox: desired.sandbox,
     interactive: input.interactive,
+    isExpendableServer: input.isExpendableServer,
   };
 }
 
@@ -168,7 +162,7 @@ function collectMountsAndFiles(
   const locate = (source: string): string => locateBindSource(input.desired, source);
   const own = input.volumes?.map((text) => toComposeMount(text, locate) ?? fail(`invalid mount: ${text}`));
   const mounts = own ?? [...listVolumes(project, input.service ?? '')];
-  const files: JobContainerFile[] = [];
+  const files = [...(input.files ?? [])];
   const uses = own ? [] : listServiceFiles(project, input.service ?? '');
   for (const { kind, source, path, definition, mode = '444', uid = 0, gid = 0 } of uses) {
     const content = definition.content ?? input.model.environment?.[definition.environment ?? ''];

@@ -1,8 +1,14 @@
 // Builds the Engine API request bodies that create a job container and copy files into it.
 import { posix } from 'node:path';
-import { encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../../core/archive/tar-writer.ts';
+import { encodePaxHeader, encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../../core/archive/tar-writer.ts';
+import type { ComposeService } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { JobContainerFile, JobContainerSpec } from './container-spec.ts';
+import type { JobFile } from '../../../ports/job-runner.ts';
+import type { JobContainerSpec } from './container-spec.ts';
+
+/** When the host runs out of memory, the kernel kills a process with this score first. */
+const KILL_FIRST = 1_000;
+const MAX_USTAR_ID = 0o7777777;
 
 export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): object {
   const { service, sandbox, interactive } = spec;
@@ -30,6 +36,7 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
       CapAdd: service.cap_add ?? null,
       CapDrop: service.cap_drop ?? (sandbox ? ['NET_RAW'] : null),
       ...(sandbox?.rehearsal ? { Memory: sandbox.rehearsal.memoryBytes } : {}),
+      ...(spec.isExpendableServer && describeExpendableServer(service)),
       SecurityOpt: service.security_opt ?? null,
       GroupAdd: (service.group_add ?? []).map(String),
       ExtraHosts: (service.extra_hosts ?? []).map((entry) => entry.replace('=', ':')),
@@ -48,17 +55,30 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
   };
 }
 
+function describeExpendableServer({ init, mem_limit: memory, cpus, deploy }: ComposeService): object {
+  const limits = deploy?.resources?.limits;
+  return {
+    Init: init === true,
+    Memory: Number(memory ?? limits?.memory ?? 0),
+    NanoCpus: Math.round(Number(cpus ?? limits?.cpus ?? 0) * 1e9),
+    OomScoreAdj: KILL_FIRST,
+  };
+}
+
 /** Packs small files into a ustar archive in memory. */
-export function packJobFiles(files: readonly JobContainerFile[]): Buffer {
+export function packJobFiles(files: readonly JobFile[]): Buffer {
   const blocks: Buffer[] = [];
   for (const { path, mode, uid, gid, content } of files) {
-    const bytes = Buffer.from(content, 'utf8');
+    const bytes = Buffer.from(content ?? '');
     const name = path.replace(/^\/+/, '');
     const folder = Buffer.byteLength(name) <= 100 ? '' : posix.dirname(name);
     const base = folder === '' ? name : posix.basename(name);
     if (Buffer.byteLength(base) > 100 || Buffer.byteLength(folder) > 155)
       throw new Fault('ENGINE_REFUSED', `cannot copy ${path} into the job container: the path is too long`);
-    const header = encodeTarHeader(base, bytes.length, '0', mode & 0o7777, { uid, gid, prefix: folder });
+    if (Math.max(uid, gid) > MAX_USTAR_ID)
+      blocks.push(encodePaxHeader(base, { uid: Buffer.from(`${uid}`), gid: Buffer.from(`${gid}`) }));
+    const type = content === null ? '5' : '0';
+    const header = encodeTarHeader(base, bytes.length, type, mode & 0o7777, { uid, gid, prefix: folder });
     blocks.push(header, bytes, getTarPadding(bytes.length));
   }
   return Buffer.concat([...blocks, TAR_END_MARKER]);

@@ -1,15 +1,15 @@
 // Runs the old or the new server of an upgrade where no client can reach it.
 import { join } from 'node:path';
-import { editModel } from '../../../core/compose/edit-model.ts';
-import { escapeDollars } from '../../../core/compose/project.ts';
+import { type Draft, editModel } from '../../../core/compose/edit-model.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
-import type { Model } from '../../../core/state/desired.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { DatabaseUpgrade, UpgradePlan } from '../../../state/records/restore-plan.ts';
+import { startIsolatedContainer } from '../../databases/isolated-container.ts';
 import { DatabaseServer } from '../../databases/server.ts';
-import { mountData, SIDE_ROLES, startSideContainer, toSideName } from '../../databases/side-container.ts';
+import { mountData, SIDE_ROLES, toSideName } from '../../databases/side-container.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { refuseUpgrade } from './plan-replacement.ts';
@@ -20,33 +20,19 @@ const SOCKET_FOLDERS = ['/run/postgresql', '/var/run/postgresql', '/tmp'];
 const LOG_LINES = 10;
 
 /** Besides the network, a client could use a socket in a shared mount. So the data is all that the server can write to. */
-const isolateServer = (model: Model, upgrade: DatabaseUpgrade, role: Role): Model =>
-  editModel(model, (project) => {
-    const service = project.services[upgrade.service] ?? {};
-    const [data, { mount: target }] =
-      role === 'old' ? [upgrade.source, upgrade.oldLayout] : [upgrade.target.staged, upgrade.newLayout];
-    // The dump has all that the init scripts once made.
-    const isNeeded = (use: { readonly target?: string }): boolean =>
-      !isWithin(use.target ?? '', '/docker-entrypoint-initdb.d');
-    mountData(project, upgrade.service, data, target);
-    service.volumes = (service.volumes ?? []).filter(isNeeded).map((mount) => {
-      if (mount.target === target || !mount.source) return mount;
-      const isForSockets = SOCKET_FOLDERS.some((folder) => isWithin(folder, mount.target));
-      return isForSockets
-        ? { type: 'tmpfs', target: mount.target, tmpfs: { mode: 0o1777 } }
-        : { ...mount, read_only: true };
-    });
-    service.configs = (service.configs ?? []).filter(isNeeded);
-    service.network_mode = 'none';
-    for (const key of ['networks', 'volumes_from', 'links', 'external_links'] as const) delete service[key];
-    if (!/^(?:postgres$|-)/.test(service.command?.[0] ?? '')) return;
-    const settings = [
-      'listen_addresses=localhost',
-      'logging_collector=off',
-      ...(role === 'new' ? ['archive_mode=off'] : []),
-    ];
-    service.command?.push(...settings.flatMap((setting) => ['-c', setting]));
+function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgrade, role: Role): void {
+  const service = project.services[upgrade.service] ?? {};
+  const [data, { mount: target }] =
+    role === 'old' ? [upgrade.source, upgrade.oldLayout] : [upgrade.target.staged, upgrade.newLayout];
+  mountData(project, upgrade.service, data, target);
+  service.volumes = (service.volumes ?? []).map((mount) => {
+    if (mount.target === target || !mount.source) return mount;
+    const isForSockets = SOCKET_FOLDERS.some((folder) => isWithin(folder, mount.target));
+    return isForSockets
+      ? { type: 'tmpfs', target: mount.target, tmpfs: { mode: 0o1777 } }
+      : { ...mount, read_only: true };
   });
+}
 
 export async function startIsolatedServer(
   deps: Dependencies,
@@ -55,12 +41,10 @@ export async function startIsolatedServer(
   signal: AbortSignal,
 ): Promise<DatabaseServer> {
   const { service } = upgrade;
-  const { command } = await deps.engine.readImageDefaults(image, signal);
-  const declared = editModel(await resolved.model(signal), ({ services: { [service]: definition } }) => {
-    if (definition && !definition.entrypoint) definition.command ??= command.map(escapeDollars);
-  });
-  const model = isolateServer(declared, upgrade, role);
-  const name = await startSideContainer(deps, role, { desired: resolved.desired, model, service, image }, signal);
+  const { desired } = resolved;
+  const name = toSideName(desired.project, service, role);
+  const model = editModel(await resolved.model(signal), (project) => mountUpgradeData(project, upgrade, role));
+  await startIsolatedContainer(deps, 'postgres', { name, desired, model, service, image }, signal);
   return connect(deps, upgrade, role, name, signal);
 }
 
