@@ -187,6 +187,8 @@ export function buildMirrorArguments(mirrorDir: string): readonly string[] {
   const settings = [
     'core.hooksPath=/dev/null',
     'core.fsmonitor=false',
+    // By default, git does not flush refs and loose objects, so a power cut would leave empty files.
+    'core.fsync=objects,reference,derived-metadata',
     'core.askPass=true',
     'credential.helper=',
     'gc.auto=0',

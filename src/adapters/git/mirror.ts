@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import type { Clock } from '../../ports/clock.ts';
 import { getProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
 import { signalGroup } from '../process/process-group.ts';
-import { readRef, replaceFile } from './ref-files.ts';
+import { readRef, removeBrokenRefs, replaceFile } from './ref-files.ts';
 
 /** The commit that the last successful fetch accepted. */
 export const TIP_REF = 'refs/windlass/tip';
@@ -97,13 +97,7 @@ export class Mirror {
       const stats = await stat(path).catch(() => null);
       if (stats !== null && stats.mtimeMs < cutoffMs) await rm(path, { force: true, recursive: true });
     }
-    if (!isOnlyUser) return;
-    // A power loss can leave an empty ref file, which makes git fail.
-    for (const ref of [TIP_REF, PREVIOUS_REF, FETCHED_REF]) {
-      const path = join(this.dir, ref);
-      const text = await readFile(path, 'latin1').catch(() => null);
-      if (text !== null && !/^[0-9a-f]{40}\n$/.test(text)) await rm(path, { force: true });
-    }
+    await removeBrokenRefs(this.dir);
   }
 
   async #create(): Promise<void> {
@@ -135,7 +129,7 @@ export class Mirror {
     if (text === null) return;
     const droppedRefs = new Set([TIP_REF, PREVIOUS_REF, FETCHED_REF].map((ref) => ` ${ref}`));
     const lines = text.split('\n').filter((line) => !droppedRefs.has(line.slice(40)));
-    await writeFile(path, lines.join('\n'), 'latin1');
+    await writeFile(path, lines.join('\n'), { encoding: 'latin1', flush: true });
   }
 
   /** Another process would take a half-written file for that of a crashed owner, so it is written elsewhere first. */

@@ -1,6 +1,6 @@
 // Reads and writes loose and packed refs directly, so that polling a local repository needs no subprocess.
 import { randomBytes } from 'node:crypto';
-import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isOid } from './objects/object-reader.ts';
@@ -89,6 +89,31 @@ export async function writeRef(gitDir: string, ref: string, oid: string): Promis
 /** Removes the ref's loose file. An entry in packed-refs is not affected. */
 export async function removeLooseRef(gitDir: string, ref: string): Promise<void> {
   await rm(join(gitDir, ref), { force: true });
+}
+
+/**
+ * Removes the loose refs that hold no object ID. A power cut can leave a new ref file empty or filled with zeros, and
+ * git then refuses every fetch. The next fetch writes such a ref again.
+ */
+export async function removeBrokenRefs(gitDir: string): Promise<void> {
+  const isBroken = async (path: string): Promise<boolean> => {
+    const text = (await readSmallFile(path))?.trim();
+    return text !== undefined && !isOid(text) && !text.startsWith('ref: ');
+  };
+  const entries = await readdir(join(gitDir, 'refs'), { recursive: true, withFileTypes: true }).catch(() => []);
+  for (const entry of entries) {
+    const path = join(entry.parentPath, entry.name);
+    if (!entry.isFile() || path.endsWith('.lock') || !(await isBroken(path))) continue;
+    // Another process may be replacing the ref. In that case, the ref needs no repair.
+    const lock = await lockRef(path).catch(() => null);
+    if (lock === null) continue;
+    try {
+      if (await isBroken(path)) await rm(path, { force: true });
+    } finally {
+      await lock.close();
+      await rm(`${path}.lock`, { force: true });
+    }
+  }
 }
 
 async function lockRef(path: string) {

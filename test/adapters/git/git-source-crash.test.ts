@@ -120,6 +120,24 @@ describe('after a crash', () => {
     expect(await again.fetch()).toBe(tip);
   });
 
+  test.each([
+    ['empty', ''],
+    ['filled with zeros', '\0'.repeat(41)],
+  ])('tags and pins that a power loss left %s are repaired, also beside another process', async (_, content) => {
+    const first = repository.commit('one');
+    repository.git('tag', '-a', '-m', 'approve', 'windlass/approve/one');
+    const other = openHere({ tags: true });
+    await other.fetch();
+    await other.pin('stack-web', first);
+    for (const ref of ['tags/approve/one', 'pins/stack-web'])
+      writeFileSync(join(mirror, 'refs/windlass', ref), content);
+    const tip = repository.commit('two');
+
+    const source = openHere({ tags: true });
+    expect(await source.fetch()).toBe(tip);
+    expect(await source.tags()).toEqual([{ oid: repository.git('rev-parse', 'windlass/approve/one') }]);
+  });
+
   test('killed between the fetch and its acceptance: the next fetch accepts it', async () => {
     repository.commit('one');
     const source = openHere();
