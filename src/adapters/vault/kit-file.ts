@@ -2,6 +2,7 @@
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { KitLock } from '../../ports/installation.ts';
 import { decryptWithAge, encryptWithAge } from './age.ts';
+import { keepVisible, tryOtherSpellings } from './passphrase-spellings.ts';
 
 export interface KitKeys {
   /** Called only if the kit has a passphrase. */
@@ -14,7 +15,7 @@ export async function encryptKit(text: string, lock: KitLock): Promise<string> {
   if ('recipients' in lock) return encryptWithAge(lock.recipients, text);
   const age = await import('age-encryption');
   const encrypter = new age.Encrypter();
-  encrypter.setPassphrase(lock.passphrase);
+  encrypter.setPassphrase(keepVisible(lock.passphrase));
   return age.armor.encode(await encrypter.encrypt(text));
 }
 
@@ -31,7 +32,9 @@ export async function decryptKit(armored: string, path: string, keys: KitKeys): 
   }
   if (Buffer.from(bytes.subarray(0, 40)).includes('\n-> scrypt ')) {
     const decrypter = new age.Decrypter();
-    decrypter.addPassphrase(await keys.askPassphrase());
+    const passphrase = await keys.askPassphrase();
+    decrypter.addPassphrase(keepVisible(passphrase));
+    decrypter.addIdentity(tryOtherSpellings(passphrase));
     return decrypter.decrypt(bytes, 'text').catch((error: unknown) => {
       throw /no identity matched/.test(getErrorMessage(error)) ? locked('the passphrase is wrong') : damaged();
     });

@@ -11,6 +11,7 @@ import { reportError } from '../../report-error.ts';
 
 export const NONE = 'none';
 const MAX_FILE_BYTES = 1024 * 1024;
+const UTF_16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
 export class Answers {
   readonly canAsk: boolean;
@@ -84,10 +85,15 @@ export class Answers {
     return content;
   }
 
+  /** Returns the text that an editor shows, without a byte-order mark and the blank lines around it. */
   async read(path: string): Promise<string> {
-    const content = String(await readBounded(this.resolve(path), MAX_FILE_BYTES, 'a key or a token'));
+    const bytes = await readBounded(this.resolve(path), MAX_FILE_BYTES, 'a key or a token');
+    const encoding = UTF_16_MARKS[bytes.toString('hex', 0, 2)] ?? 'utf-8';
+    const content = new TextDecoder(encoding).decode(bytes);
     if (content.trim() === '') throw new UsageError(`${path} is empty`);
-    return content.replace(/\r?\n$/, '');
+    const lines = content.split(/\r?\n/);
+    const hasText = (line: string): boolean => line.trim() !== '';
+    return lines.slice(lines.findIndex(hasText), lines.findLastIndex(hasText) + 1).join('\n');
   }
 
   /** No shell has expanded a typed path. */
