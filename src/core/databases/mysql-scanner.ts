@@ -1,10 +1,12 @@
-// Counts the rows in the output of `mariadb-dump` and `mysqldump`.
+// Finds the statements and rows in the output of `mariadb-dump` and `mysqldump`.
 import { SqlScanner } from './sql-scanner.ts';
 
 const NAME = '`((?:[^`]|``)+)`';
 const USE = new RegExp(`^USE ${NAME};$`);
 const CREATE_TABLE = new RegExp(`^CREATE TABLE (?:IF NOT EXISTS )?${NAME} \\(`);
 const INSERT = new RegExp(`^INSERT +(?:IGNORE )?INTO ${NAME} (?:\\((?:\`[^\`]*\`|[^\`)])*\\) )?VALUES`);
+/** MariaDB's first line, which turns on the client's sandbox, is a comment too. */
+const COMMENT = /^(?:$|--|\/\*M?!999999)/;
 const QUOTE = 0x27;
 const OPENING_PARENTHESIS = 0x28;
 const SEMICOLON = 0x3b;
@@ -24,12 +26,13 @@ export class MysqlScanner extends SqlScanner {
     return `${this.#database}.${table}`.replaceAll('``', '`');
   }
 
-  protected readLine(line: string): void {
+  protected readLine(line: string, earlier: string): boolean {
     if (/^DELIMITER ;+$/.test(line)) this.#isInRoutine = line !== 'DELIMITER ;';
-    if (this.#isInRoutine) return;
+    if (this.#isInRoutine) return line.endsWith(';;');
     this.#database = USE.exec(line)?.[1] ?? this.#database;
     const created = CREATE_TABLE.exec(line);
     if (created) this.addRows(this.#qualify(created[1]), 0);
+    return line.endsWith(';') || (earlier === '' && COMMENT.test(line));
   }
 
   protected override findRows(line: string): number {

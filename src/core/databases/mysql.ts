@@ -1,6 +1,8 @@
 // The recipes for the official images of MariaDB and MySQL.
+import { MysqlEditor } from './mysql-editor.ts';
 import { MysqlScanner } from './mysql-scanner.ts';
 import type { Recipe } from './recipe.ts';
+import { MysqlDigester } from './schema-digest.ts';
 
 // MariaDB 11 has only the new names of the tools, and early versions of 10 only the old ones.
 const prelude = `
@@ -60,6 +62,30 @@ queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM
 printf '%s\n' "$queries" | sql
 `;
 
+// The tools dump a FLOAT with six digits, and text as UTF-8, to which some bytes of older character sets do not convert.
+// Neither has an option, so the query looks for a value that would come back changed. On a server that cannot cast to
+// FLOAT, the column alone counts.
+const inexact = String.raw`
+find_changed() {
+  queries=$(sql -e "SET group_concat_max_len = 1048576;
+    SELECT CONCAT('SELECT 1 FROM ', $(quote table_schema), '.', $(quote table_name),
+      IF((CAST(table_schema AS BINARY), CAST(table_name AS BINARY)) IN (SELECT table_schema, table_name FROM $own_tables
+        AND table_type <> 'BASE TABLE'), ' FOR SYSTEM_TIME ALL', ''),
+      ' WHERE ', GROUP_CONCAT(REPLACE($2, '?', $(quote column_name)) SEPARATOR ' OR '), ' LIMIT 1;')
+    FROM information_schema.columns
+    WHERE $1 AND extra NOT LIKE '%L GENERATED%' AND extra NOT LIKE '%STORED GENERATED%'
+      AND (CAST(table_schema AS BINARY), CAST(table_name AS BINARY)) IN (SELECT table_schema, table_name FROM $own_tables)
+    GROUP BY table_schema, table_name, CAST(table_schema AS BINARY), CAST(table_name AS BINARY)")
+  [ -n "$queries" ] || return 0
+  if [ "$3" = needs-cast ] && ! sql -e 'DO CAST(1 AS FLOAT)' 2>/dev/null; then echo 1; return; fi
+  printf '%s\n' "$queries" | sql
+}
+rounded=$(find_changed "data_type = 'float'" "'CAST(CONCAT(?) AS FLOAT) <> ?'" needs-cast)
+if [ -n "$rounded" ]; then echo 'a dump would round its FLOAT values to six digits; a DOUBLE column is dumped exactly'; exit; fi
+garbled=$(find_changed "character_set_name NOT LIKE 'utf%' AND character_set_name NOT IN ('latin1', 'binary')"   "CONCAT('CAST(CONVERT(CONVERT(? USING utf8mb4) USING ', character_set_name, ') AS BINARY) <> CAST(? AS BINARY)')" -)
+[ -z "$garbled" ] || echo 'a dump would change text that does not convert to UTF-8 and back'
+`;
+
 // Of the system tables only rows are dumped, because a newer server has its own definitions. The image's own accounts
 // stay as it creates them, because the health check and the replay log in with them. A snapshot covers only InnoDB, so
 // any other table needs a lock.
@@ -87,14 +113,23 @@ databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
 }
 `;
 
+// The source has accepted every table and row, perhaps before a stricter setting or with a check turned off.
+const SESSION = `
+session='SET sql_log_bin = 0, foreign_key_checks = 0, autocommit = 1, innodb_strict_mode = 0
+  /*M!100201 , check_constraint_checks = 0, max_statement_time = 0 */ /*M!100304 , system_versioning_alter_history = KEEP */
+  /*!80013 , sql_require_primary_key = 0 */ /*!80030 , sql_generate_invisible_primary_key = 0 */'
+if supports "$client" --print-query-on-error; then connection="$connection --skip-print-query-on-error"; fi
+execute() { sql --binary-mode --comments --init-command="$session" >/dev/null; }
+`;
+
 // Events would change rows before they are counted, and binary values are twice as long in a dump. Both settings end
 // with this run of the server. A failed statement is not printed, because it may hold data or a password.
-const replay = String.raw`
+const replay = String.raw`${SESSION}
 sql -e 'SET GLOBAL event_scheduler = OFF' 2>/dev/null || :
 sql -e 'SET GLOBAL max_allowed_packet = 1073741824, GLOBAL log_bin_trust_function_creators = 1'
 drops=$(sql -e "SELECT CONCAT('DROP DATABASE ', $(quote schema_name), ';') FROM $own_databases")
-if supports "$client" --print-query-on-error; then connection="$connection --skip-print-query-on-error"; fi
-{ printf '%s\n' 'SET sql_log_bin = 0, foreign_key_checks = 0;' "$drops"; cat; } | sql --binary-mode --comments >/dev/null
+printf '%s\n' "$drops" | execute
+execute
 escape() { printf %s "$1" | sed "s/'/''/g"; }
 set_password() {
   printf "SET sql_mode = 'NO_BACKSLASH_ESCAPES';\nALTER USER IF EXISTS '%s'@'%%' IDENTIFIED BY '%s';\n" \
@@ -110,8 +145,11 @@ const createRecipe = (imageAccounts: string, settingsFiles: string): Recipe => (
   findDataDirectory: () => '/var/lib/mysql',
   settingsFiles,
   prelude: `${prelude}image_accounts="${imageAccounts}"`,
-  scripts: { ready: 'is_ready', inspect, tables, dump, replay },
-  createScanner: () => new MysqlScanner(),
+  scripts: { ready: 'is_ready', inspect, tables, dump, replay, execute: `${SESSION}execute`, inexact },
+  errorLine: /^ERROR \d+ (?:\(\w+\) )?at line (\d+)/,
+  createScanner: (listener) => new MysqlScanner(listener),
+  createDigester: () => new MysqlDigester(),
+  createEditor: (skipsFailed) => new MysqlEditor(skipsFailed),
 });
 
 export const MARIADB = createRecipe("'healthcheck', 'mariadb.sys'", 'my.cnf .my.cnf *.pem');

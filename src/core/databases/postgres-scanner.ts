@@ -1,7 +1,9 @@
-// Counts the rows in the output of `pg_dumpall --quote-all-identifiers`.
+// Finds the statements and rows in the output of `pg_dumpall --quote-all-identifiers`.
 import { LINE_FEED, SqlScanner } from './sql-scanner.ts';
 
 const NAME = '"((?:[^"]|"")+)"';
+/** Matches a name with its schema, and captures nothing. */
+export const QUALIFIED_NAME = '"(?:[^"]|"")+"\\."(?:[^"]|"")+"';
 const CREATE_DATABASE = new RegExp(`^CREATE DATABASE ${NAME}`);
 const COPY = new RegExp(`^COPY ${NAME}\\.${NAME} .*FROM stdin;$`, 's');
 const BACKSLASH = 0x5c;
@@ -15,24 +17,23 @@ export class PostgresScanner extends SqlScanner {
   #rows = 0;
   /** What closes the open string, name or function body, inside which any line may look like a statement. */
   #quote = '';
-  /** The earlier lines of a statement that has a line feed in a name. */
-  #statement = '';
   #position: 'start' | 'backslash' | 'row' = 'start';
 
-  protected readLine(line: string): void {
-    if (this.#quote === '' && line.startsWith('\\')) return;
-    const statement = this.#quote === '' || this.#statement !== '' ? this.#statement + line : '';
+  protected readLine(line: string, earlier: string): boolean {
+    if (earlier === '' && /^(?:$|--|\\)/.test(line)) return true;
     this.#followQuotes(line);
-    this.#statement = this.#quote === '"' && statement !== '' ? `${statement}\n` : '';
-    if (this.#quote !== '') return;
+    if (this.#quote !== '' || !line.endsWith(';')) return false;
+    const statement = earlier + line;
     const database = CREATE_DATABASE.exec(statement);
     if (database) this.#database = unquote(database[1]);
     const copy = COPY.exec(statement);
-    if (!copy) return;
-    this.#table = `${this.#database}.${unquote(copy[1])}.${unquote(copy[2])}`;
-    this.#rows = 0;
-    this.#position = 'start';
-    this.isInRows = true;
+    if (copy) {
+      this.#table = `${this.#database}.${unquote(copy[1])}.${unquote(copy[2])}`;
+      this.#rows = 0;
+      this.#position = 'start';
+      this.isInRows = true;
+    }
+    return true;
   }
 
   #followQuotes(line: string): void {

@@ -1,6 +1,8 @@
 // The recipe for PostgreSQL's official image, and for images that are built on it.
+import { PostgresEditor } from './postgres-editor.ts';
 import { PostgresScanner } from './postgres-scanner.ts';
 import type { Recipe } from './recipe.ts';
+import { PostgresDigester } from './schema-digest.ts';
 
 // The server's own file has the port and the socket, wherever they were configured. The tools run as the owner of the
 // data, which `peer` authentication needs, and whose ID differs between Debian and Alpine.
@@ -84,9 +86,10 @@ WHERE c.relkind = 'r' \gexec"
 const dump = '$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000';
 
 // The loop edits the part of the dump that precedes the databases: the connected role can be neither dropped nor
-// created, and needs its password before the next connection.
+// created, and needs its password before the next connection. It keeps the number of lines, by which an error names its
+// statement. ANALYZE evaluates the expressions of indexes and may fail, which costs only statistics.
 const replay = String.raw`
-PGOPTIONS="$PGOPTIONS -c synchronous_commit=off -c default_transaction_read_only=off"
+PGOPTIONS="$PGOPTIONS -c synchronous_commit=off -c default_transaction_read_only=off -c array_nulls=on"
 sql <<'SQL'
 SELECT format('ALTER DATABASE %I IS_TEMPLATE false', datname), format('DROP DATABASE %I', datname)
 FROM pg_database WHERE datname NOT IN ('postgres', 'template0', 'template1') \gexec
@@ -98,17 +101,18 @@ own=$(printf %s "$PGUSER" | sed 's/"/""/g')
 {
   while IFS= read -r line; do
     case $line in
-      'DROP ROLE IF EXISTS "'*'";' | "CREATE ROLE \"$own\";") ;;
+      'DROP ROLE IF EXISTS "'*'";' | "CREATE ROLE \"$own\";") echo ;;
       '-- PostgreSQL database dump') break ;;
       *) printf '%s\n' "$line" ;;
     esac
   done
   if [ "$*" = owner ] && [ -n "$PGPASSWORD" ]; then
-    printf "ALTER ROLE CURRENT_USER PASSWORD '%s';\n" "$(printf %s "$PGPASSWORD" | sed "s/'/''/g")"
+    printf "ALTER ROLE CURRENT_USER PASSWORD '%s';" "$(printf %s "$PGPASSWORD" | sed "s/'/''/g")"
   fi
+  echo
   cat
-} | sql -o /dev/null
-in_each_database 'ANALYZE;'
+} | sql -o /dev/null -f -
+in_each_database 'ANALYZE;' || :
 sql -c CHECKPOINT
 `;
 
@@ -118,5 +122,8 @@ export const POSTGRES: Recipe = {
   logins: ['owner'],
   prelude,
   scripts: { ready: 'is_ready', inspect, tables, dump, replay },
-  createScanner: () => new PostgresScanner(),
+  errorLine: /^psql:<stdin>:(\d+): (?!INFO:|WARNING:)/,
+  createScanner: (listener) => new PostgresScanner(listener),
+  createDigester: () => new PostgresDigester(),
+  createEditor: (skipsFailed) => new PostgresEditor(skipsFailed),
 };

@@ -8,6 +8,38 @@ export interface Database {
   readonly kind: DatabaseKind;
 }
 
+/** Receives every byte of a dump, in order. */
+export interface DumpListener {
+  /** The text holds one byte per character. A comment, a blank line and the words before rows also count as statements. */
+  onStatement(text: string): void;
+  onRows?(bytes: Buffer): void;
+}
+
+/** Digests the definitions of a dump, without what changes in ordinary use: counters, passwords and partitions. */
+export interface SchemaDigester extends DumpListener {
+  /** Returns a SHA-256 in hex. */
+  finish(): string;
+}
+
+/** Adapts the statements of a dump on their way to a server. Stored dumps stay as the server's tool wrote them. */
+export interface DumpEditor {
+  /** Returns the text that takes the statement's place. */
+  edit(statement: string): string;
+  /** Returns the text that follows the dump. */
+  finish(): string;
+  /** The indexes and constraints that were taken out of the dump, in the order in which to add them. */
+  listDeferred(): readonly DeferredStatement[];
+}
+
+export interface DeferredStatement {
+  readonly statement: string;
+  /** The input for the recipe's `execute`, which has the statement and what must precede it. */
+  readonly script: string;
+}
+
+/** A server prints this word for each statement that the replay went past, followed by a description in hex. */
+export const FAILED_MARK = 'windlass-failed';
+
 /** Counts the rows of a dump while it passes. */
 export interface DumpScanner {
   push(chunk: Buffer): void;
@@ -43,8 +75,17 @@ export interface Recipe {
     readonly dump: string;
     /** Replaces all that the server holds with the dump on standard input. The arguments are the logins of `inspect`. */
     readonly replay: string;
+    /** Runs the statements on standard input. Only a recipe whose editor defers statements has it. */
+    readonly execute?: string;
+    /** Prints why a dump would change some value, or nothing. A recipe whose dumps are always exact lacks it. */
+    readonly inexact?: string;
   };
-  createScanner(): DumpScanner;
+  /** Captures the line of the replay's input in an error message of the client. */
+  readonly errorLine: RegExp;
+  createScanner(listener?: DumpListener): DumpScanner;
+  createDigester(): SchemaDigester;
+  /** With `skipsFailed`, an index or constraint that cannot be built does not fail the replay. */
+  createEditor(skipsFailed: boolean): DumpEditor;
 }
 
 /** The last line of every dump. A lost connection can look like the end of the output. */

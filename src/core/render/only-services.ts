@@ -1,10 +1,14 @@
 // Reduces a project to the services that a replay needs, and keeps them apart from the live stack.
 import { type ComposeProject, type ComposeService, parseEscapedProject } from '../compose/project.ts';
+import { withoutInitScripts } from '../databases/init-scripts.ts';
 
 export interface OnlyServices {
   /** Their dependencies stay too. */
   readonly services: readonly string[];
-  /** These lose their health check unless another service waits for it, because it may need the replayed data. */
+  /**
+   * The databases whose dumps are replayed. Unless another service waits for it, each loses its health check, which may
+   * need the replayed data, and its init scripts.
+   */
   readonly unchecked: readonly string[];
 }
 
@@ -30,7 +34,7 @@ export function keepServices(text: string, only: OnlyServices): string {
   const isAwaited = (name: string): boolean =>
     names.some((other) => project.services[other]?.depends_on?.[name]?.condition === 'service_healthy');
   const detach = (service: ComposeService | undefined, name: string) => ({
-    ...service,
+    ...(service && only.unchecked.includes(name) && !isAwaited(name) ? withoutInitScripts(service) : service),
     external_links: undefined,
     ...(/^(?:host$|container:)/.test(service?.network_mode ?? '') && { network_mode: undefined }),
     // Swarm must start a server again that was stopped to read its settings.

@@ -3,8 +3,9 @@
 
 import { PassThrough } from 'node:stream';
 import { readAtMost } from '../../core/async/read-at-most.ts';
-import { type Database, DUMP_END, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
+import { type Database, DUMP_END, FAILED_MARK, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
 import { RECIPES } from '../../core/databases/recipes.ts';
+import { decodeFailure, describeStatement, ReplayInput } from '../../core/databases/replay-input.ts';
 import {
   type CatalogTable,
   describeRowDifferences,
@@ -24,6 +25,8 @@ const QUERY_TIMEOUT_MS = 10 * 60_000;
 const TRANSFER_TIMEOUT_MS = 24 * 60 * 60_000;
 const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
 const MAX_OUTPUT_LINES = 20;
+const MAX_FAILED_STATEMENTS = 1_000;
+const FAILED_STATEMENT = new RegExp(`${FAILED_MARK} ([0-9a-f]+)$`);
 
 export interface ServerFacts {
   readonly version: string;
@@ -40,6 +43,25 @@ export interface SettingsFile {
   readonly base64: string;
 }
 
+export interface Dump {
+  /** A stream that ends without an error is complete. Only then may the other members be called. */
+  readonly stream: AsyncIterable<Uint8Array>;
+  getTables(): readonly TableRows[];
+  getSchemaDigest(): string;
+}
+
+interface DumpSummary {
+  readonly tables: readonly TableRows[];
+  readonly schemaDigest: string;
+}
+
+export interface Replayed {
+  /** That of the dump, as `Dump.getSchemaDigest` gives it. */
+  readonly schemaDigest: string;
+  /** The statements that failed, each with its error. They name tables, so they must not be published. */
+  readonly skipped: readonly string[];
+}
+
 interface Command {
   readonly script: string;
   readonly args?: readonly string[];
@@ -48,6 +70,10 @@ interface Command {
   readonly code: FaultCode;
   /** Completes "cannot ... database NAME". */
   readonly action: string;
+  /** Returns true for a line of standard error that is no message of the tools. */
+  readonly takeLine?: (line: string) => boolean;
+  /** Turns the tools' last messages into the output of the fault. */
+  readonly explain?: (messages: readonly string[]) => readonly string[];
 }
 
 const WRITE_SETTINGS = `
@@ -114,24 +140,34 @@ export class DatabaseServer {
     }
   }
 
-  /** A stream that ends without an error is complete. Only then may `getTables` be called. */
-  dump(): { readonly stream: AsyncIterable<Uint8Array>; getTables(): readonly TableRows[] } {
-    let tables: readonly TableRows[] | undefined;
+  /** Says why a dump would change some of the server's values, or returns null. It may read whole tables. */
+  async findInexactValues(): Promise<string | null> {
+    const script = this.#recipe.scripts.inexact;
+    if (script === undefined) return null;
+    const command = { script, code: 'DUMP_FAILED', action: 'inspect', timeoutMs: TRANSFER_TIMEOUT_MS } as const;
+    return (await this.#query(command)).trim() || null;
+  }
+
+  dump(): Dump {
+    let summary: DumpSummary | undefined;
+    const getSummary = (): DumpSummary => {
+      if (!summary) throw new Error('the dump has not ended');
+      return summary;
+    };
     return {
-      stream: this.#streamDump((counted) => (tables = counted)),
-      getTables() {
-        if (!tables) throw new Error('the dump has not ended');
-        return tables;
-      },
+      stream: this.#streamDump((ended) => (summary = ended)),
+      getTables: () => getSummary().tables,
+      getSchemaDigest: () => getSummary().schemaDigest,
     };
   }
 
-  async *#streamDump(onEnd: (tables: readonly TableRows[]) => void): AsyncGenerator<Buffer> {
+  async *#streamDump(onEnd: (summary: DumpSummary) => void): AsyncGenerator<Buffer> {
     const script = `${this.#recipe.scripts.dump}\necho '${DUMP_END}'`;
     const command = { script, code: 'DUMP_FAILED', action: 'dump', timeoutMs: TRANSFER_TIMEOUT_MS } as const;
     const listTables = () => this.#readCatalog({ code: 'DUMP_FAILED', action: 'list the tables of' });
     const before = await listTables();
-    const scanner = this.#recipe.createScanner();
+    const digester = this.#recipe.createDigester();
+    const scanner = this.#recipe.createScanner(digester);
     for await (const chunk of this.#stream(command)) {
       scanner.push(chunk);
       yield chunk;
@@ -143,19 +179,48 @@ export class DatabaseServer {
     const { tables, missing } = matchCatalog(dumped, before, isSame ? before : await listTables());
     if (missing.length > 0)
       throw this.#createFault(command, `the dump lacks ${plural(missing.length, 'table')} of the server`, missing);
-    onEnd(tables);
+    // Such a value may have been written since the caller asked.
+    const inexact = await this.findInexactValues();
+    if (inexact) throw this.#createFault(command, inexact);
+    onEnd({ tables, schemaDigest: digester.finish() });
   }
 
-  /** Deletes everything that the server holds. The `logins` get this container's passwords instead of the dump's. */
-  async replay(dump: AsyncIterable<Uint8Array>, logins: readonly string[] = []): Promise<void> {
+  /**
+   * Deletes everything that the server holds. The `logins` get this container's passwords instead of the dump's. With
+   * `skipsFailed`, it goes past the indexes, constraints and materialized views that cannot be built.
+   */
+  async replay(
+    dump: AsyncIterable<Uint8Array>,
+    logins: readonly string[] = [],
+    { skipsFailed = false } = {},
+  ): Promise<Replayed> {
+    const command = { timeoutMs: TRANSFER_TIMEOUT_MS, code: 'REPLAY_FAILED', action: 'replay the dump of' } as const;
+    const { replay, execute } = this.#recipe.scripts;
+    const input = new ReplayInput(this.#recipe, skipsFailed);
+    const failed: string[] = [];
     await this.#query({
-      script: this.#recipe.scripts.replay,
+      ...command,
+      script: replay,
       args: logins,
-      stdin: dump,
-      timeoutMs: TRANSFER_TIMEOUT_MS,
-      code: 'REPLAY_FAILED',
-      action: 'replay the dump of',
+      stdin: input.edit(dump),
+      takeLine(line) {
+        const [, hex] = FAILED_STATEMENT.exec(line) ?? [];
+        if (hex && failed.length < MAX_FAILED_STATEMENTS) failed.push(decodeFailure(hex));
+        return hex !== undefined;
+      },
+      explain: (messages) => input.explainFailure(messages, skipsFailed ? [] : failed),
     });
+    for (const { statement, script } of input.editor.listDeferred())
+      await this.#query({ ...command, script: execute ?? 'false', stdin: [Buffer.from(script, 'latin1')] }).catch(
+        (error: unknown) => {
+          const output = error instanceof Fault ? error.data['output'] : null;
+          // An error with a number from 2000 to 2999 is the client's, which has lost the server.
+          const message = Array.isArray(output) && output.find((line) => /^ERROR (?!2\d{3} )/.test(line));
+          if (!message) throw error;
+          failed.push(`${describeStatement(statement)} (${message})`);
+        },
+      );
+    return { schemaDigest: input.digester.finish(), skipped: failed.map(oneLine) };
   }
 
   async countRows(): Promise<readonly TableRows[]> {
@@ -218,7 +283,7 @@ done`;
 
   /** Leaving the iteration early kills the command. */
   async *#stream(command: Command): AsyncGenerator<Buffer> {
-    const { script, args = [], stdin, timeoutMs = QUERY_TIMEOUT_MS } = command;
+    const { script, args = [], stdin, timeoutMs = QUERY_TIMEOUT_MS, takeLine, explain } = command;
     const stdout = new PassThrough({ objectMode: true });
     const abandon = new AbortController();
     const timer = setTimeout(() => abandon.abort(), timeoutMs).unref();
@@ -230,6 +295,7 @@ done`;
         stdout,
         signal: AbortSignal.any([this.#signal, abandon.signal]),
         onLine({ text }) {
+          if (takeLine?.(text)) return;
           if (errors.push(text.slice(0, 500)) > MAX_OUTPUT_LINES) errors.shift();
         },
       })
@@ -245,7 +311,7 @@ done`;
           exitCode === 127
             ? 'its image lacks a tool for this kind of database'
             : `its tools exited with code ${exitCode}`;
-        throw this.#createFault(command, reason, errors, { exitCode });
+        throw this.#createFault(command, reason, explain?.(errors) ?? errors, { exitCode });
       }
     } finally {
       clearTimeout(timer);

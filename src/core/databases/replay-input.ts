@@ -1,0 +1,72 @@
+// Passes a dump through a recipe's editor, and remembers the line at which each statement arrives. A client names only
+// the line of an error.
+import type { DumpEditor, Recipe, SchemaDigester } from './recipe.ts';
+import { LINE_FEED } from './sql-scanner.ts';
+import { decodeTableName } from './tables.ts';
+
+/** Far more than can be on their way to the server when one fails. */
+const REMEMBERED_STATEMENTS = 100_000;
+const MAX_DESCRIPTION = 300;
+
+/** Ends before the first string, which may be a password. `statement` holds one byte per character. */
+export function describeStatement(statement: string): string {
+  const [start = ''] = statement.slice(0, MAX_DESCRIPTION).split(/'| VALUES\s*\(/, 1);
+  const text = decodeTableName(Buffer.from(start, 'latin1')).replace(/\s+/g, ' ').trim();
+  return start.length < statement.trimEnd().length ? `${text} …` : text;
+}
+
+/** Decodes what a server has printed after the `FAILED_MARK`. */
+export const decodeFailure = (hex: string): string => decodeTableName(Buffer.from(hex, 'hex')).replace(/\s+/g, ' ');
+
+export class ReplayInput {
+  readonly #recipe: Recipe;
+  readonly editor: DumpEditor;
+  readonly digester: SchemaDigester;
+  #starts: { readonly line: number; readonly description: string }[] = [];
+  #line = 1;
+
+  constructor(recipe: Recipe, skipsFailed: boolean) {
+    this.#recipe = recipe;
+    this.editor = recipe.createEditor(skipsFailed);
+    this.digester = recipe.createDigester();
+  }
+
+  async *edit(dump: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+    const parts: Buffer[] = [];
+    const send = (bytes: Buffer): void => {
+      for (let at = bytes.indexOf(LINE_FEED); at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) this.#line++;
+      parts.push(bytes);
+    };
+    const scanner = this.#recipe.createScanner({
+      onRows: send,
+      onStatement: (statement) => {
+        this.digester.onStatement(statement);
+        if (!/^(?:\n|--|;)/.test(statement)) this.#remember(statement);
+        send(Buffer.from(this.editor.edit(statement), 'latin1'));
+      },
+    });
+    for await (const chunk of dump) {
+      scanner.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length));
+      if (parts.length > 0) yield parts.length === 1 ? parts.pop()! : Buffer.concat(parts.splice(0));
+    }
+    scanner.finish();
+    yield Buffer.concat([...parts, Buffer.from(this.editor.finish(), 'latin1')]);
+  }
+
+  #remember(statement: string): void {
+    if (this.#starts.push({ line: this.#line, description: describeStatement(statement) }) > 2 * REMEMBERED_STATEMENTS)
+      this.#starts = this.#starts.slice(-REMEMBERED_STATEMENTS);
+  }
+
+  /**
+   * Puts the statement at which the client stopped before the client's messages. If the server has reported `failed`
+   * statements, those are why it stopped.
+   */
+  explainFailure(messages: readonly string[], failed: readonly string[]): readonly string[] {
+    if (failed.length > 0) return failed.map((failure) => `statement: ${failure}`);
+    const index = messages.findLastIndex((message) => this.#recipe.errorLine.test(message));
+    const line = Number(this.#recipe.errorLine.exec(messages[index] ?? '')?.[1]);
+    const start = this.#starts.findLast((start) => start.line <= line);
+    return start ? [`statement: ${start.description}`, ...messages.slice(index)] : messages;
+  }
+}
