@@ -12,6 +12,7 @@ import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
 import { listArchives, showArchive } from './backups/list.ts';
 import { pruneArchives, removeArchives } from './backups/remove.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
+import { listSharedData } from './backups/shared-data.ts';
 import { listTimelines } from './backups/timeline.ts';
 import { exportArchiveFile, importArchiveFile } from './backups/transfer.ts';
 import { verifyArchives } from './backups/verify.ts';
@@ -157,6 +158,7 @@ export class App {
       list: expose(ctx, listArchives),
       timeline: expose(ctx, listTimelines),
       coverage: expose(ctx, listCoverage),
+      sharedData: expose(ctx, listSharedData),
       protect: exposeDetailed(ctx, proposeProtection),
       show: exposeDetailed(ctx, showArchive),
       listFiles: expose(ctx, listArchivedFiles),

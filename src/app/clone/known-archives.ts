@@ -2,6 +2,7 @@
 
 import type { PublishedArchive } from '../../core/published/document.ts';
 import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
+import type { SharedPlace } from '../../core/storage/shared-places.ts';
 import { UsageError } from '../../core/usage-error.ts';
 
 export type ReadableArchive = Exclude<PublishedArchive, { kind: 'damaged' }>;
@@ -10,6 +11,7 @@ export interface ControllerInventory {
   /** Where the lists come from, such as `the status document`. */
   readonly origin: string;
   readonly stacks: readonly string[];
+  readonly sharedData?: readonly SharedPlace[] | undefined;
   /** Null if the archives could not be listed. */
   readonly archives: readonly PublishedArchive[] | null;
   /** The IDs of further archives that only a replica has. Null if a replica may have any. */

@@ -55,6 +55,8 @@ export interface PublishedFacts {
   /** The live data that would be lost, and what a move or clone does with each mount. */
   readonly losses: readonly string[];
   readonly warnings: readonly string[];
+  /** Whether the controller has reported on this very request. */
+  readonly isSummarised: boolean;
 }
 
 /** A summary is used only if it is about the same file, because an ID can be reused. */
@@ -64,7 +66,7 @@ export function describePublishedRequest(
   nowMs: number,
 ): PublishedFacts {
   const status = formatStatusReading(reading);
-  if (reading.kind === 'unknown') return { facts: status, losses: [], warnings: [] };
+  if (reading.kind === 'unknown') return { facts: status, losses: [], warnings: [], isSummarised: false };
   const { requests, archives, replicaOnly, omitted } = reading.document;
   const summary = requests.find((entry) => entry.id === id && entry.subject === subject);
   const archiveId = 'archive' in request ? request.archive : undefined;
@@ -79,6 +81,7 @@ export function describePublishedRequest(
       ...(archive === null ? [] : formatArchiveFacts(archive, nowMs)),
     ],
     losses: [...(summary?.discards ?? []).map(formatDiscard), ...(summary?.storage ?? [])],
+    isSummarised: summary !== undefined,
     warnings: summary?.isFinished
       ? [`the controller reports this request as ${summary.state}; a signature changes nothing`]
       : (summary?.warnings ?? (isMissing ? [`the controller lists no readable archive ${archiveId}`] : [])),

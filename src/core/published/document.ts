@@ -1,5 +1,6 @@
 // Defines the status document that the controller publishes to git. It informs people and never authorises anything.
 import type { RequestSummary } from '../request/summary.ts';
+import type { SharedPlace } from '../storage/shared-places.ts';
 
 export const STATUS_FORMAT = 1;
 export const MAX_STATUS_BYTES = 2 * 1024 * 1024;
@@ -65,6 +66,8 @@ export interface StatusContent {
   readonly archives: readonly PublishedArchive[] | null;
   /** The IDs of the archives that only a replica has. Null if they are unknown, or too many to list. */
   readonly replicaOnly?: readonly string[] | null;
+  /** The volumes and folders that several stacks mount. Absent if there are none. */
+  readonly sharedData?: readonly SharedPlace[];
   /** Unfinished requests first, then newest first. */
   readonly requests: readonly RequestSummary[];
   /** Newest first. */

@@ -75,7 +75,7 @@ export function getHostPath(location: Location): string | null {
 const getShare = (location: Location): string | undefined => (location.kind === 'volume' ? location.share : undefined);
 
 /** Addresses nest like paths, so that a folder contains its files and a volume its subpaths. */
-function getAddress(location: Location): string {
+export function getAddress(location: Location): string {
   if (location.kind === 'path' || location.device !== undefined) return `path:${getHostPath(location)}`;
   const root = location.share === undefined ? `volume:${location.name}` : `share:${location.share}`;
   return cleanPath(join(root, location.subpath ?? ''));

@@ -4,6 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, StatusContent, StatusIdentity } from '../../core/published/document.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
+import { listSharedPlaces } from '../../core/storage/shared-places.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { listReplicaStatuses } from '../archive/replicate.ts';
@@ -11,11 +12,13 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { MAX_REQUESTS, selectRequests } from '../requests/select-requests.ts';
 import { summariseRequest } from '../requests/summarise-request.ts';
+import { listFleetMounts } from '../storage/fleet-mounts.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 
 /** Only this many partial archives name their omissions, because each needs its manifest read. */
 const MAX_EXPLAINED_ARCHIVES = 50;
 const MAX_REPLICA_ONLY = 2_000;
+const MAX_SHARED_PLACES = 500;
 
 type Attempt = <T>(subject: string, read: () => Promise<T>) => Promise<T | null>;
 
@@ -44,9 +47,13 @@ export async function collectStatus(
   const archives = await attempt('the archives', () => listArchives(deps));
   const { requests, omitted } = await listRequests(ctx, { commit, archives, attempt, signal });
   const receipts = (deps.trust?.ledger?.receipts() ?? []).toSorted((a, b) => b.claimedAtMs - a.claimedAtMs);
+  const sharedData = listSharedPlaces(listFleetMounts(deps));
+  if (sharedData.length > MAX_SHARED_PLACES)
+    problems.push(`only ${MAX_SHARED_PLACES} of ${sharedData.length} shared volumes and folders are listed`);
   const content = {
     stacks,
     archives,
+    ...(sharedData.length > 0 && { sharedData: sharedData.slice(0, MAX_SHARED_PLACES) }),
     requests,
     receipts: receipts.slice(0, MAX_REQUESTS),
     omitted: { archives: 0, requests: omitted, receipts: Math.max(0, receipts.length - MAX_REQUESTS) },

@@ -8,6 +8,7 @@ import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
+import { isKeptWhole, type RestoredArchive, reviewSharing } from '../restore/plan/other-owners.ts';
 import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
 import { resolvePurgeVolumes } from './purge.ts';
 
@@ -31,12 +32,11 @@ export async function listRequestDiscards(
     }));
     return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
-  if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
-  const { archives } = requireArchiveTools(deps);
-  const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
-    const { manifest } = await readArchive(archives, archive);
+  const members = await readRestoredArchives(deps, request);
+  const measureReplaced = async ({ target, manifest }: RestoredArchive): Promise<readonly Discard[]> => {
     const applied = deps.store.applied(target);
-    const replaced = listDataReplacedByArchive(deps, applied, manifest);
+    const { kept } = await reviewSharing(ctx, { target, manifest }, members);
+    const replaced = listDataReplacedByArchive(deps, applied, manifest).filter((data) => !isKeptWhole(kept, data));
     const located = applied?.desired.swarm ? await locateVolumes(ctx.forStack(target), applied.desired, signal) : null;
     const withNode = (data: ReplacedData): ReplacedData => {
       const location = located?.volumes.get(data.name);
@@ -47,13 +47,34 @@ export async function listRequestDiscards(
     };
     return measureDiscards(ctx, target, replaced.map(withNode), manifest.madeAtMs, signal);
   };
-  if (request.kind === 'Restore') return measureReplaced(request.archive, getRequestTarget(request));
-  const { members } = await readRequestedGroup(archives, request);
   const discards: Discard[] = [];
-  for (const { stack, archive } of members)
-    if (request.stacks.includes(stack))
-      discards.push(...(await measureReplaced(archive, getRecoverTarget(request, stack))));
+  for (const member of members) discards.push(...(await measureReplaced(member)));
   return discards;
+}
+
+/** Names the other stacks whose data a restore or recovery replaces or leaves alone. Throws like `listRequestDiscards`. */
+export async function describeRequestSharing(ctx: OperationContext, request: Request): Promise<readonly string[]> {
+  const members = await readRestoredArchives(ctx.deps, request);
+  const lines: string[] = [];
+  for (const member of members)
+    for (const line of (await reviewSharing(ctx, member, members)).lines)
+      lines.push(request.kind === 'Recover' ? `${member.target}: ${line}` : line);
+  return lines;
+}
+
+async function readRestoredArchives(deps: Dependencies, request: Request): Promise<readonly RestoredArchive[]> {
+  if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
+  const { archives } = requireArchiveTools(deps);
+  const requested =
+    request.kind === 'Restore'
+      ? [{ target: getRequestTarget(request), archive: request.archive }]
+      : (await readRequestedGroup(archives, request)).members.flatMap(({ stack, archive }) =>
+          request.stacks.includes(stack) ? { target: getRecoverTarget(request, stack), archive } : [],
+        );
+  const restored: RestoredArchive[] = [];
+  for (const { target, archive } of requested)
+    restored.push({ target, manifest: (await readArchive(archives, archive)).manifest });
+  return restored;
 }
 
 /** Measuring sizes must not delay a request for long. */

@@ -14,7 +14,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { describeRequestRotations } from '../restore/recover/member-request.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
-import { getStoredDiscards, listRequestDiscards } from './request-discards.ts';
+import { describeRequestSharing, getStoredDiscards, listRequestDiscards } from './request-discards.ts';
 import { listRequestProgress } from './request-progress.ts';
 import { checkRequestStorage } from './request-storage.ts';
 
@@ -51,6 +51,8 @@ export async function summariseRequest(
   const discards =
     isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
+  if (isPending && archive && request)
+    for (const line of (await attempt(describeRequestSharing(ctx, request))) ?? []) warnings.add(line);
   if (isPending && archive && request?.kind === 'Recover')
     for (const line of (await attempt(describeRequestRotations(ctx, request, signal))) ?? []) warnings.add(line);
   const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;

@@ -12,6 +12,7 @@ import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { isInOverlay } from './plan/discards.ts';
+import { isKeptWhole } from './plan/other-owners.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
 import { listFolderHosts } from './swarm/folder-nodes.ts';
@@ -74,13 +75,13 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   const { retained, orphaned } = deps.state.volume;
   const { replaced, target } = journal.plan;
   const isRetained = (name: string): boolean => retained.get(toVolumeKey(target, name)) !== null;
-  const { targets = [], moves = [], unkept = [] } = journal.record.switch ?? {};
+  const { targets = [], moves = [], unkept = [], spared = [] } = journal.record.switch ?? {};
   const untilMs = nowMs + RESTORE_GRACE_MS;
   const until = new Date(untilMs).toISOString();
   for (const { from, to } of moves.filter(({ role, state }) => role === 'retain' && state !== 'skipped')) {
     const [live, copy] = [getLocationName(from), getLocationName(to)];
     // Other data, such as that of a pruned stack, is in no safety archive, and no approver agreed to discard it.
-    const expires = replaced.some(({ name }) => name === live) || isRetained(live) || isRetained(copy);
+    const expires = replaced.some(({ name }) => isWithin(live, name)) || isRetained(live) || isRetained(copy);
     if (expires) retain(journal, to.kind, copy, nowMs, untilMs);
     journal.report(
       describeLocation(from),
@@ -93,7 +94,9 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
     orphaned.delete(toVolumeKey(target, name));
   }
   for (const { kind, name } of replaced) {
-    if (switched.some((live) => isWithin(name, live))) continue;
+    if ([...switched, ...spared.map(({ live }) => getLocationName(live))].some((live) => isWithin(name, live)))
+      continue;
+    if (isKeptWhole(journal.plan.kept, { kind, name })) continue;
     if (unkept.includes(name))
       journal.report(`${kind} ${name}`, 'replaced; it alone has the excluded paths, so it is kept until you remove it');
     else if (isInOverlay(deps, { kind, name }))
@@ -110,7 +113,10 @@ async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal
   const { ctx, plan, record } = journal;
   const { state, clock, settings } = ctx.deps;
   if (!record.switch) return;
-  const copies = record.switch.targets.map(({ staged }) => ({ copy: staged, host: ctx.deps }));
+  const copies = [...record.switch.targets, ...(record.switch.spared ?? [])].map(({ staged }) => ({
+    copy: staged,
+    host: ctx.deps,
+  }));
   const [staging] = GENERATION_FOLDER.exec(plan.folders[0]?.to ?? '') ?? [];
   const inUse = Object.values(record.switch.generation?.folders ?? {});
   if (staging !== undefined && !inUse.some((path) => path.startsWith(staging))) {

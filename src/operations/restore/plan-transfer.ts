@@ -7,12 +7,15 @@ import type { OperationContext } from '../context.ts';
 import { copyImages } from '../images/copy-images.ts';
 import { findNodeOutage } from '../runtime/node-outage.ts';
 import { findTakenData, findTakenVolume } from './free-target.ts';
+import type { RestoredArchive } from './plan/other-owners.ts';
 import { planRestore } from './plan/plan-restore.ts';
 import type { RestorePlanResult } from './plan/restore-plan.ts';
 
 export interface TransferOptions {
   readonly plannedProviders?: ReadonlyMap<string, string>;
   readonly stopped?: readonly Applied[];
+  /** The archives of the recovery that this restore is a part of. */
+  readonly members?: readonly RestoredArchive[];
   /** Set if the archived stack's node must not be contacted. */
   readonly isSourceDead?: boolean;
 }
@@ -22,11 +25,11 @@ export async function planTransfer(
   ctx: OperationContext,
   request: RestoreRequest,
   signal: AbortSignal,
-  { plannedProviders, stopped, isSourceDead }: TransferOptions = {},
+  { plannedProviders, stopped, members, isSourceDead }: TransferOptions = {},
 ): Promise<RestorePlanResult> {
   const { stack, target = stack } = request;
   const plan = async (): Promise<RestorePlanResult> => {
-    const result = await planRestore(ctx, request, signal, plannedProviders, stopped);
+    const result = await planRestore(ctx, request, signal, plannedProviders, stopped, members);
     // In a recovery, another stack may create what is missing.
     if (result.kind === 'wait' || plannedProviders || result.missing.length === 0) return result;
     return { kind: 'wait', why: result.missing.map(({ message }) => message).join('; ') };

@@ -19,6 +19,13 @@ export interface SwitchTarget {
   readonly excluded?: readonly string[];
 }
 
+/** A volume or folder that the switch does not replace, because it is another stack's data. */
+export interface SparedData {
+  readonly live: DataLocation;
+  /** The restored data, which is removed unused. */
+  readonly staged: DataLocation;
+}
+
 export interface DataMove {
   readonly from: DataLocation;
   readonly to: DataLocation;
@@ -55,6 +62,7 @@ export interface DataSwitch {
   readonly moves: readonly DataMove[];
   /** The replaced volumes and folders whose excluded paths the switch cannot reach. They never expire. */
   readonly unkept?: readonly string[];
+  readonly spared?: readonly SparedData[];
   /** The moves of the rollback, once it has begun. */
   readonly undo?: readonly DataMove[];
   /** Set once the live locations hold their previous data again. */

@@ -5,6 +5,7 @@ import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
+import type { KeptPart } from '../../core/storage/ownership.ts';
 import type { DataLocation } from '../../ports/data-mover.ts';
 import type { SwitchTarget } from './data-switch.ts';
 import type { SyntheticCommit } from './synthetic-commit.ts';
@@ -78,6 +79,15 @@ export interface StagedFolder {
   readonly inner?: Readonly<Record<string, string>>;
 }
 
+/** Another stack's data in a payload. The switch leaves it as it is, unless it is missing or empty. */
+export interface KeptData extends KeptPart {
+  /** The kind and name of the payload. */
+  readonly kind: string;
+  readonly payload: string;
+  /** The name of the live volume, or the real path of the live folder. */
+  readonly name: string;
+}
+
 /** The node that gets a volume or host folder of a Swarm stack. */
 export interface VolumeNode {
   /** For a host folder, its absolute path. */
@@ -115,6 +125,10 @@ export interface RestorePlan {
   readonly generation: Generation;
   /** The live data that the restore replaces. */
   readonly replaced: readonly ReplacedData[];
+  /** The exceptions from `replaced`. Absent if there are none. */
+  readonly kept?: readonly KeptData[];
+  /** The volumes that other stacks of the same recovery restore too, and may have created by then. */
+  readonly jointVolumes?: readonly string[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
   /** Absent unless a secret was rotated. */

@@ -32,6 +32,7 @@ import {
 } from '../../views/approval.ts';
 import { describePublishedRequest } from '../../views/request-facts.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
+import { readSharedData, warnOfSharedData } from './shared-data.ts';
 
 const defineSigningCommand = (
   action: RequestAction,
@@ -117,6 +118,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const warnings = [
     ...located.warnings,
     ...published.warnings,
+    ...(published.isSummarised ? [] : warnOfSharedData(request, await readSharedData(context, reading))),
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 

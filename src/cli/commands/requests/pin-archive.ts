@@ -17,6 +17,7 @@ import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { PublishedArchive } from '../../../core/published/document.ts';
+import type { Request } from '../../../core/spec/kinds/request.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { chooseFromList } from '../../choose.ts';
 import { type CommandContext, textFlag } from '../../command.ts';
@@ -24,6 +25,7 @@ import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
+import { warnOfSharedData } from './shared-data.ts';
 
 const MAX_CHOICES = 20;
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
@@ -53,6 +55,7 @@ export async function pinArchive(
   const allowsUnknown = context.flags['allow-unknown'] === true;
   const check = { stacks: need.stacks, declared, mayBeGone: kind === 'Purge', allowsUnknown };
   const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
+  warnings.push(...warnOfSharedData(document as Request, inventory?.sharedData ?? []));
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
   if (kind === 'Recover' && typeof given === 'string' && given.includes(','))
     return pinSeveral(inventory, document, { given, need, allowsUnknown, warnings }, service.nowMs());
@@ -148,9 +151,9 @@ async function readInventory(
   if (reading.kind === 'unknown' && local !== null) return local;
   context.io.log(formatStatusReading(reading).join('\n'));
   if (reading.kind === 'unknown') return null;
-  const { stacks, archives, replicaOnly, omitted } = reading.document;
+  const { stacks, archives, replicaOnly, sharedData, omitted } = reading.document;
   const isComplete = !reading.isStale && archives !== null && omitted.archives === 0;
-  return { origin: 'the status document', stacks, archives, replicaOnly, isComplete };
+  return { origin: 'the status document', stacks, archives, replicaOnly, sharedData, isComplete };
 }
 
 async function readLocalInventory(
@@ -174,7 +177,8 @@ async function readLocalInventory(
     if (!isOfFleet && archives.length === 0) return null;
     // A trial on a laptop deploys the same commits, but it has no trust anchor.
     const isComplete = isOfFleet && (namesStateDirectory(context) || (await app.system.inspectHost()).fleet !== null);
-    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, isComplete };
+    const sharedData = await app.backups.sharedData();
+    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, sharedData, isComplete };
   } catch (error) {
     // Signing needs no controller, so an unusable state directory must not prevent it.
     if (!(error instanceof Fault || error instanceof UsageError)) throw error;

@@ -14,6 +14,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { measureDiscards } from './discards.ts';
+import { isKeptWhole } from './other-owners.ts';
 
 export async function describeRestorePlan(
   ctx: OperationContext,
@@ -44,7 +45,8 @@ export async function describeRestorePlan(
         : 'the live data has no backup yet',
     );
     const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    for (const discard of await measureDiscards(ctx, target, plan.replaced, manifest.madeAtMs, signal))
+    const replaced = plan.replaced.filter((data) => !isKeptWhole(plan.kept, data));
+    for (const discard of await measureDiscards(ctx, target, replaced, manifest.madeAtMs, signal))
       lines.push(`${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`);
     for (const volume of current.desired.volumes)
       if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))

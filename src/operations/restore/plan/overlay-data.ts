@@ -26,7 +26,7 @@ export interface OverlayOrigin {
   readonly isCertain: boolean;
 }
 
-const toRepositoryPath = (treePath: string): string =>
+export const toRepositoryPath = (treePath: string): string =>
   treePath.replace(/^\.outside\/((?:__(?:\/|$))+)/, (_, parents: string) => parents.replaceAll('__', '..'));
 
 /** `model` is that of the restored stack. The mounts inside such a folder are included. */

@@ -40,6 +40,7 @@ import { listReplacedByPlan } from './discards.ts';
 import { assertSpace, listStagedData, listStagingNeeds } from './free-space.ts';
 import { listDataDroppedByGit } from './git-storage.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
+import { isKeptWhole, type RestoredArchive, reviewSharing } from './other-owners.ts';
 import { describeOverlayData, listOverlayOrigins, planOverlayPaths } from './overlay-data.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
 import { allocateStaging, matchStaging, toGeneration } from './plan-staging.ts';
@@ -65,6 +66,8 @@ export async function planRestore(
   plannedProviders: ReadonlyMap<string, string> = new Map(),
   /** The stacks that stay stopped while the target exists. Their ports count as free. */
   stopped: readonly Applied[] = [],
+  /** The archives of the recovery that this restore is a part of. */
+  members: readonly RestoredArchive[] = [],
 ): Promise<RestorePlanResult> {
   const target = request.target ?? request.stack;
   const nodeCtx = parent.forStack(target);
@@ -241,6 +244,8 @@ export async function planRestore(
   const origins = listOverlayOrigins(deps, restored, manifest, model);
   const overlayPaths = await planOverlayPaths(deps, restored, origins);
   const inOverlay = overlayPaths.length > 0 ? { overlayPaths } : {};
+  // Nothing else mounts the data of a drill.
+  const sharing = request.enclosed ? null : await reviewSharing(nodeCtx, { target, manifest }, members);
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,
@@ -269,6 +274,8 @@ export async function planRestore(
       folders,
       volumes: staged.volumes,
     }),
+    ...(sharing?.kept.length ? { kept: sharing.kept } : {}),
+    ...(sharing?.jointVolumes.length ? { jointVolumes: sharing.jointVolumes } : {}),
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
@@ -276,7 +283,7 @@ export async function planRestore(
     lines: [],
   };
   const changed = evaluated.diff.changes.flatMap(({ service }) => service ?? []);
-  const replacedNames = plan.replaced.map(({ name }) => name);
+  const replacedNames = plan.replaced.flatMap((data) => (isKeptWhole(plan.kept, data) ? [] : data.name));
   if (placement) await assertStoppableUsers(ctx, plan, replacedNames, signal, changed);
   const switching = await checkSwitch(planCtx, plan, manifest, signal);
   if (switching.kind === 'wait') return switching;
@@ -286,6 +293,7 @@ export async function planRestore(
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
+    ...(sharing?.lines ?? []),
     ...droppedByGit,
     ...describeOverlayData(deps, plan, origins),
     ...describePrivateData(synthetic.private, target),

@@ -17,7 +17,7 @@ export function listSharedData({ payloads, volumes }: Manifest): Required<Pick<P
 }
 
 /** A name is free on another node, but a share that the volume points to would still hold the original's data. */
-const mayKeepName = (stack: string, target: string, volume: Manifest['volumes'][number], isSuccessor = false) =>
+export const mayKeepName = (stack: string, target: string, volume: Manifest['volumes'][number], isSuccessor = false) =>
   target === stack ||
   ((isSuccessor || getProjectName(target) === getProjectName(stack)) && !isStoredOutsideDocker(volume));
 

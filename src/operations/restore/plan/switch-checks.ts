@@ -73,7 +73,7 @@ async function findStrandedUser(ctx: OperationContext, plan: RestorePlan, planne
   const { containers } = (await ctx.observer.observe('known')).observed;
   for (const { key, name } of ctx.deps.store.applied(plan.target)?.desired.volumes ?? []) {
     const staged = plan.volumes.find((volume) => volume.key === key);
-    if (!staged) continue;
+    if (!staged || planned.spared.some((data) => getLocationName(data.staged) === staged.name)) continue;
     const switched = planned.targets.find(
       (target) => target.staged.kind === 'volume' && target.staged.name === staged.name,
     );

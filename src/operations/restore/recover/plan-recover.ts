@@ -104,6 +104,10 @@ export async function planRecover(
   const missing: (External & Pick<RecoverNode, 'stack' | 'target'>)[] = [];
   const rotations: string[] = [];
   const live = await readCurrentFleet(ctx);
+  const restored = [...parsedByStack].map(([stack, { manifest }]) => ({
+    target: getRecoverTarget(request, stack),
+    manifest,
+  }));
   for (const layer of order) {
     const steps: RecoverStep[] = [];
     for (const node of layer) {
@@ -114,7 +118,7 @@ export async function planRecover(
         new OperationContext({ ...deps, source, vault }),
         { ...toMemberRequest(node, request, earlier.get(node.stack)), ...(isRotated && { currentSecrets }) },
         signal,
-        { plannedProviders, isSourceDead: true },
+        { plannedProviders, members: restored, isSourceDead: true },
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
       if (planned.plan.followGit && planned.droppedByGit.length > 0) {

@@ -86,7 +86,7 @@ export function checkSharedData(ctx: OperationContext, stacks: readonly Recovere
         const why = `${names} shared ${first.label}, and each would get a copy of its own: ${first.cure}, or accept that with a request for each`;
         return { why, lines: [] };
       }
-      lines.add(`${names} share ${first.label} again; if both archives hold it, the one that is restored last counts`);
+      lines.add(`${names} share ${first.label} again`);
     }
   return { why: null, lines: [...lines] };
 }

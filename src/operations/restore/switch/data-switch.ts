@@ -16,6 +16,7 @@ import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { assertSpace } from '../plan/free-space.ts';
+import { explainKeptData } from '../plan/other-owners.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { assertStoppableUsers, findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
 import { checkMoves } from './check-moves.ts';
@@ -73,7 +74,7 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
   const { ctx, plan } = journal;
   const { archives } = requireArchiveTools(ctx.deps);
   const { manifest } = await readArchive(archives, plan.archive);
-  const { targets, generation, lines, unkept } = await listSwitchTargets(ctx, plan, manifest, signal);
+  const { targets, generation, lines, unkept, kept, spared } = await listSwitchTargets(ctx, plan, manifest, signal);
   if (plan.volumeNodes)
     await assertStoppableUsers(
       ctx,
@@ -83,14 +84,24 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
     );
   // The data may have grown since the plan. A disk that fills up later does so while the services are down.
   assertSpace((await checkMoves(ctx, plan, manifest, targets, { signal, checksAccess: false })).needs);
-  await planSwitch(journal, { targets, generation, unkept }, signal);
+  await planSwitch(journal, { targets, generation, unkept, spared }, signal);
+  for (const part of kept)
+    journal.report(
+      part.path === '' ? part.name : `${part.path} in ${part.name}`,
+      `not taken from this archive: ${explainKeptData(part)}`,
+    );
   for (const line of lines) journal.note(line);
 }
 
 /** Stores the moves. Until the first one begins, it can be repeated with other targets. */
 export async function planSwitch(
   journal: RestoreJournal,
-  { targets, generation, unkept }: Pick<SwitchPlan, 'targets' | 'generation' | 'unkept'>,
+  {
+    targets,
+    generation,
+    unkept,
+    spared = [],
+  }: Pick<SwitchPlan, 'targets' | 'generation' | 'unkept'> & Pick<DataSwitch, 'spared'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { ctx, plan } = journal;
@@ -118,7 +129,16 @@ export async function planSwitch(
   );
   const moves = planMoves(targets, isEmpty);
   journal.save({
-    switch: { targets, generation, created, written, users, moves, ...(unkept.length > 0 && { unkept }) },
+    switch: {
+      targets,
+      generation,
+      created,
+      written,
+      users,
+      moves,
+      ...(unkept.length > 0 && { unkept }),
+      ...(spared.length > 0 && { spared }),
+    },
   });
 }
 

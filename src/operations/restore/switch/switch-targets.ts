@@ -13,17 +13,19 @@ import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
-import type { SwitchTarget } from '../../../state/records/data-switch.ts';
-import type { RestorePlan, StagedVolume } from '../../../state/records/restore-plan.ts';
+import type { SparedData, SwitchTarget } from '../../../state/records/data-switch.ts';
+import type { KeptData, RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { escapeTarGlob } from '../../backup/capture/data-location.ts';
+import { getNodePaths } from '../../backup/capture/host-roots.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
-import { listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
+import { isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
+import { listKeptData, toInnerLocation } from './kept-data.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
 export interface SwitchPlan {
@@ -37,6 +39,9 @@ export interface SwitchPlan {
   readonly volumeObstacles: ReadonlyMap<string, string>;
   /** The replaced volumes and folders that have excluded paths, but are no target. */
   readonly unkept: readonly string[];
+  /** The data of other stacks that stays as it is. `spared` has the volumes and folders that stay as a whole. */
+  readonly kept: readonly KeptData[];
+  readonly spared: readonly SparedData[];
 }
 
 export const retainedVolume = (stagedName: string): DataLocation => ({
@@ -63,9 +68,11 @@ export async function listSwitchTargets(
   signal: AbortSignal,
 ): Promise<SwitchPlan> {
   const { deps } = ctx;
-  const staged = mergeGenerations(deps.state.stack.generations.get(plan.target), plan.generation);
+  const before = deps.state.stack.generations.get(plan.target);
+  const staged = mergeGenerations(before, plan.generation);
   // Nothing else mounts the data of a drill, which is removed again.
-  if (plan.made.enclosed) return { targets: [], generation: staged, lines: [], volumeObstacles: new Map(), unkept: [] };
+  if (plan.made.enclosed)
+    return { targets: [], generation: staged, lines: [], volumeObstacles: new Map(), unkept: [], kept: [], spared: [] };
   const snapshot = await ctx.reader.read(plan.commit);
   const stack = snapshot.fleet.stacks.get(plan.target);
   if (!stack) throw new Error(`the commit of the restore does not declare ${plan.target}`);
@@ -81,9 +88,24 @@ export async function listSwitchTargets(
   const mounted = deps.store.applied(plan.target)?.desired.volumes ?? [];
   /** The live volumes and folders that have excluded paths. */
   const partial: string[] = [];
+  const [kept, spared]: [KeptData[], SparedData[]] = [[], []];
 
   for (const volume of plan.volumes) {
-    const excluded = listVolumeExclusions(exclusions, volume);
+    const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
+    const live = {
+      kind: 'volume',
+      name: volume.live ?? before?.volumes[volume.key] ?? desired?.name ?? volume.name,
+    } as const;
+    const foreign = await listKeptData(deps, plan, { kind: 'volume', name: volume.payload }, live, signal);
+    kept.push(...foreign);
+    if (foreign.some(({ path }) => path === '')) {
+      spared.push({ live, staged: { kind: 'volume', name: volume.name } });
+      resetEntry(volumes, volume.key, before?.volumes);
+      resetEntry(declared, volume.key, before?.declared);
+      continue;
+    }
+    // A part of a volume cannot be moved by itself, so it is copied back like an excluded path.
+    const excluded = [...listVolumeExclusions(exclusions, volume), ...foreign.map(({ path }) => escapeTarGlob(path))];
     if (excluded.length > 0) partial.push(volume.live ?? mounted.find(({ key }) => key === volume.key)?.name ?? '');
     if (volume.live !== undefined || volume.anonymous) {
       const placed = await placeUndeclaredVolume(ctx, plan, manifest, volume, signal);
@@ -95,7 +117,6 @@ export async function listSwitchTargets(
       delete volumes[volume.key];
       continue;
     }
-    const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
     if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
     const create = defineVolume(getProjectName(plan.target), desired, model.volumes?.[volume.key] ?? {});
     const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
@@ -115,8 +136,19 @@ export async function listSwitchTargets(
   const otherMounts = listMountedPaths(deps, plan.target, model).filter(({ path }) => !isTracked(path));
   for (const folder of listOutermost(plan.folders)) {
     const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
+    const copy = { kind: live.kind, path: `${tree}/${folder.to}`, within: tree };
+    const inside = plan.folders.filter(({ path }) => isWithin(path, folder.path));
+    const mounts = inside.flatMap(({ path, inner = {} }) => [path, ...Object.keys(inner)]);
+    const foreign = await listKeptData(deps, plan, { kind: folder.kind ?? 'bind', name: folder.payload }, live, signal);
+    kept.push(...foreign);
     const globs = listFolderExclusions(exclusions, folder);
-    const relocated = deps.state.stack.generations.get(plan.target)?.folders[folder.path];
+    if (foreign.some(({ path }) => path === '')) {
+      spared.push({ live, staged: copy });
+      for (const mount of mounts) resetEntry(folders, mount, before?.folders);
+      targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, foreign, globs)));
+      continue;
+    }
+    const relocated = before?.folders[folder.path];
     if (globs.length > 0) partial.push(relocated === undefined ? live.path : `${tree}/${relocated}`);
     const obstacle = await findFolderObstacle(deps, live, signal);
     if (obstacle !== null) {
@@ -125,10 +157,9 @@ export async function listSwitchTargets(
       lines.push(`${live.kind} ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
       continue;
     }
-    for (const { path, inner = {} } of plan.folders)
-      if (isWithin(path, folder.path)) for (const mount of [path, ...Object.keys(inner)]) delete folders[mount];
+    for (const mount of mounts) delete folders[mount];
     // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
-    const keeps: { path: string }[] = [];
+    const keeps: { path: string }[] = [...foreign];
     for (const { path, isReadOnly } of otherMounts) {
       if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
       const inner = path.slice(folder.path.length + 1);
@@ -141,7 +172,7 @@ export async function listSwitchTargets(
     const excluded = globs.filter((glob) => !keeps.some(({ path }) => escapeTarGlob(path) === glob));
     targets.push({
       live,
-      staged: { kind: live.kind, path: `${tree}/${folder.to}`, within: tree },
+      staged: copy,
       retained: retainedPath(deps, plan, folder.to, live.kind),
       keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
       ...(excluded.length > 0 && { excluded }),
@@ -153,7 +184,45 @@ export async function listSwitchTargets(
   for (const name of unkept) lines.push(`the excluded paths stay in ${name}, which is kept until you remove it`);
   const isDeclared = Object.keys(volumes).length + Object.keys(folders).length === 0;
   const names = Object.keys(declared).length > 0 ? { declared } : {};
-  return { targets, generation: isDeclared ? null : { volumes, folders, ...names }, lines, volumeObstacles, unkept };
+  const generation = isDeclared ? null : { volumes, folders, ...names };
+  return { targets, generation, lines, volumeObstacles, unkept, kept, spared };
+}
+
+function resetEntry<T>(entries: Record<string, T>, key: string, before: Readonly<Record<string, T>> = {}): void {
+  if (Object.hasOwn(before, key)) entries[key] = before[key]!;
+  else delete entries[key];
+}
+
+/** Lists the mounts that only the restored stack writes, inside a folder that is otherwise another stack's. */
+async function listOwnParts(
+  deps: Dependencies,
+  plan: RestorePlan,
+  folder: StagedFolder,
+  { live, staged }: SparedData,
+  foreign: readonly KeptData[],
+  globs: readonly string[],
+): Promise<readonly SwitchTarget[]> {
+  const [liveFolder, stagedFolder] = [getLocationName(live), getLocationName(staged)];
+  const paths = await getNodePaths(getFolderHost(deps, plan, folder.path));
+  const own = [...new Set(Object.values(folder.inner ?? {}))].filter(
+    (path) =>
+      !isExcludedPath(globs, path) &&
+      foreign.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path)),
+  );
+  const targets: SwitchTarget[] = [];
+  for (const { path } of listOutermost(own.map((path) => ({ path })))) {
+    const kind = (await paths.stat(`${liveFolder}/${path}`))?.kind === 'file' ? 'file' : 'folder';
+    const prefix = `${escapeTarGlob(path)}/`;
+    const excluded = globs.flatMap((glob) => (glob.startsWith(prefix) ? glob.slice(prefix.length) : []));
+    targets.push({
+      live: toInnerLocation(liveFolder, path, kind),
+      staged: toInnerLocation(stagedFolder, path, kind),
+      retained: retainedPath(deps, plan, `${folder.to}/${path}`, kind),
+      keeps: foreign.flatMap((part) => (isStrictlyWithin(part.path, path) ? part.path.slice(path.length + 1) : [])),
+      ...(excluded.length > 0 && { excluded }),
+    });
+  }
+  return targets;
 }
 
 const listOutermost = <Entry extends { readonly path: string }>(entries: readonly Entry[]): readonly Entry[] =>
@@ -190,7 +259,7 @@ export function defineVolume(
 /** Returns why the declared volume must not get the restored data, or null if it may. */
 async function findVolumeObstacle(
   { deps, observer }: OperationContext,
-  { stack, target }: RestorePlan,
+  { stack, target, jointVolumes }: RestorePlan,
   manifest: Manifest,
   desired: DesiredVolume,
   { driver = 'local', driverOpts = {} }: NewVolume,
@@ -223,7 +292,7 @@ async function findVolumeObstacle(
       declaring?.stack ??
       (isClaimed && creator !== undefined ? formatStackId(creator, node) : undefined) ??
       (getNodeName(stack) === node && archived?.name === name ? stack : target);
-    if (owner !== target) return `that name belongs to ${owner}`;
+    if (owner !== target && !jointVolumes?.includes(name)) return `that name belongs to ${owner}`;
     if (isOutside && (target !== stack || !archived || !isStoredOutsideDocker(archived)))
       return 'its driver options point to the data of the original stack';
   }

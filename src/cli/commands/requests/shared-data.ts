@@ -1,0 +1,24 @@
+// Warns a signer of the other stacks that a restore affects, before the controller has reported on the request.
+import { Fault } from '../../../core/fault.ts';
+import type { StatusReading } from '../../../core/published/document.ts';
+import { getRecoverTarget, getRequestTarget, type Request } from '../../../core/spec/kinds/request.ts';
+import { describeSharedPlaces, type SharedPlace } from '../../../core/storage/shared-places.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { CommandContext } from '../../command.ts';
+
+export function warnOfSharedData(request: Request, places: readonly SharedPlace[]): readonly string[] {
+  if (request.kind === 'Restore') return describeSharedPlaces(places, [getRequestTarget(request)]);
+  const targets = request.kind === 'Recover' ? request.stacks.map((stack) => getRecoverTarget(request, stack)) : [];
+  return describeSharedPlaces(places, targets);
+}
+
+/** Without a status document, it asks the state directory. Signing needs no controller, so neither has to exist. */
+export async function readSharedData(context: CommandContext, reading: StatusReading): Promise<readonly SharedPlace[]> {
+  if (reading.kind === 'verified') return reading.document.sharedData ?? [];
+  try {
+    return (await context.hasState?.()) ? await (await context.openApp('state')).backups.sharedData() : [];
+  } catch (error) {
+    if (error instanceof Fault || error instanceof UsageError) return [];
+    throw error;
+  }
+}

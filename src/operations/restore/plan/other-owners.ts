@@ -1,0 +1,185 @@
+// Compares an archive with what the other stacks mount: which of its data a restore leaves alone, and who else sees
+// the rest change. It needs only manifests and the stored state, so it also serves the summary for approvers.
+import { join } from 'node:path';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import type { ReplacedData } from '../../../core/request/discard.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import {
+  descend,
+  formatLocation,
+  getHostPath,
+  type Location,
+  overlaps,
+  readBacking,
+} from '../../../core/storage/location.ts';
+import {
+  type ArchivedPlace,
+  listKeptParts,
+  listOtherUsers,
+  type StackMounts,
+} from '../../../core/storage/ownership.ts';
+import type { KeptData } from '../../../state/records/restore-plan.ts';
+import { createLinkResolver, type LinkResolver, resolveMountLinks } from '../../backup/capture/resolve-links.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { readPins } from '../../overlay/pins.ts';
+import { getTreeDir } from '../../stack-paths.ts';
+import { listFleetMounts } from '../../storage/fleet-mounts.ts';
+import { isExcludedPath, listArchivedGlobs } from '../switch/excluded-paths.ts';
+import { isPathPayload, toTreePath } from './archived-paths.ts';
+import { toRepositoryPath } from './overlay-data.ts';
+import { mayKeepName } from './private-data.ts';
+
+export interface RestoredArchive {
+  readonly target: string;
+  readonly manifest: Manifest;
+}
+
+export interface Sharing {
+  readonly kept: readonly KeptData[];
+  /** The volumes that other stacks of the recovery restore under the same name. */
+  readonly jointVolumes: readonly string[];
+  readonly lines: readonly string[];
+}
+
+interface Located {
+  readonly location: Location;
+  /** The paths in it that the archived version could write, where '' is all of it. */
+  readonly written: readonly string[];
+}
+
+/** `members` are the archives of a recovery, which may include this one. */
+export async function reviewSharing(
+  parent: OperationContext,
+  { target, manifest }: RestoredArchive,
+  members: readonly RestoredArchive[] = [],
+): Promise<Sharing> {
+  const ctx = parent.forStack(target);
+  const { deps } = ctx;
+  const resolve = createLinkResolver(ctx);
+  const peers = members.filter((member) => member.target !== target);
+  // A copy that arrives under a new name or on a new node must find its places empty, which another check ensures.
+  const isInPlace = target === manifest.stack || deps.store.applied(target) !== null;
+  const stored = isInPlace ? listFleetMounts(deps) : [];
+  const locations = manifest.payloads.flatMap((payload) => locate(deps, { target, manifest }, payload) ?? []);
+  const hasHostPath = locations.some(({ location }) => getHostPath(location) !== null);
+  const fleet = hasHostPath ? await resolveMountLinks(stored, resolve) : stored;
+  const others = fleet.filter(({ stack }) => stack !== target);
+  const rivals = (await Promise.all(peers.map((peer) => listPlaces(deps, peer, fleet, resolve)))).flat();
+  const [kept, jointVolumes, lines]: [KeptData[], string[], string[]] = [[], [], []];
+  for (const place of await listPlaces(deps, { target, manifest }, fleet, resolve)) {
+    const { location, payload } = place;
+    const name = location.kind === 'volume' ? location.name : location.path;
+    const parts = listKeptParts(place, others, rivals);
+    kept.push(...parts.map((part) => ({ ...part, kind: payload.kind, payload: payload.name, name })));
+    lines.push(...parts.map((part) => describeKeptData(formatLocation(descend(location, part.path)), part)));
+    for (const { stack, isWriter } of listOtherUsers(place, parts, others))
+      lines.push(
+        `stack ${stack} also ${isWriter ? 'writes' : 'reads'} data in ${formatLocation(location)} that is replaced`,
+      );
+    if (parts.every(({ path }) => path !== ''))
+      for (const stack of new Set(parts.flatMap(({ stack, reason }) => (reason === 'writer' ? stack : []))))
+        lines.push(`stack ${stack} is stopped while the rest of ${formatLocation(location)} is switched`);
+    if (location.kind === 'volume' && rivals.some((rival) => overlaps(rival.location, location)))
+      jointVolumes.push(name);
+  }
+  return { kept, jointVolumes, lines };
+}
+
+export const explainKeptData = ({ stack, reason }: Pick<KeptData, 'stack' | 'reason'>): string =>
+  reason === 'writer' ? `stack ${stack} writes it` : `the archive of ${stack} has a newer or more complete copy`;
+
+const describeKeptData = (label: string, part: Pick<KeptData, 'stack' | 'reason' | 'except'>): string =>
+  `${label}${part.except.length > 0 ? `, apart from ${part.except.join(', ')},` : ''} is not taken from this archive unless it is empty: ${explainKeptData(part)}`;
+
+export const isKeptWhole = (kept: readonly KeptData[] = [], data: ReplacedData): boolean =>
+  kept.some(
+    ({ kind, payload, name, path, except }) =>
+      path === '' && except.length === 0 && (name === data.name || (kind === 'host' && payload === data.name)),
+  );
+
+async function listPlaces(
+  deps: Dependencies,
+  archive: RestoredArchive,
+  fleet: readonly StackMounts[],
+  resolve: LinkResolver,
+): Promise<readonly (ArchivedPlace & { readonly payload: PayloadRecord })[]> {
+  const { target, manifest } = archive;
+  const mounts = fleet.find(({ stack }) => stack === target)?.uses ?? [];
+  const places = [];
+  for (const payload of manifest.payloads) {
+    const found = locate(deps, archive, payload);
+    if (!found) continue;
+    const location = await resolve(found.location);
+    const current = mounts.filter((use) => overlaps(use.location, location));
+    const excludedGlobs = listArchivedGlobs(manifest, payload);
+    places.push({
+      stack: target,
+      payload,
+      location,
+      // A stack is a reader if either the archived or the deployed version is one.
+      writes:
+        current.length > 0 && found.written.length > 0
+          ? current.flatMap((use) => (use.isWritable ? use.location : []))
+          : found.written.map((path) => descend(location, path)),
+      madeAtMs: manifest.madeAtMs,
+      excludedGlobs,
+      holds: (path: string) => path === '' || !isExcludedPath(excludedGlobs, path),
+      hasDump: payload.rebuilt !== undefined,
+      isTorn: (payload.live?.changedFiles ?? 0) > 0,
+    });
+  }
+  return places;
+}
+
+/** Returns null for a payload that goes to a place which no other stack can know. */
+function locate(deps: Dependencies, { target, manifest }: RestoredArchive, payload: PayloadRecord): Located | null {
+  const swarmNode = target === manifest.stack ? manifest.swarm?.nodes[payload.name] : undefined;
+  const host = { node: getNodeName(target), ...(swarmNode && { swarmNode }) };
+  const hasSameName = getProjectName(target) === getProjectName(manifest.stack);
+  const applied = deps.store.applied(target);
+  // An archive before version 4 does not list its mounts, and holds only data of its own stack.
+  const listWritten = (findPath: (source: string) => string | null): readonly string[] =>
+    manifest.mounts?.flatMap(({ source }) => findPath(source) ?? []) ?? [''];
+  if (payload.kind === 'volume') {
+    const volume = manifest.volumes.find((other) => other.payload === payload.name);
+    if (!volume || manifest.privateVolumes?.includes(volume.key)) return null;
+    const own = volume.external ? undefined : applied?.desired.volumes.find(({ key }) => key === volume.key);
+    const keepsName = mayKeepName(manifest.stack, target, volume);
+    if (!own && !keepsName) return null;
+    const backing = keepsName ? readBacking(volume.driver, volume.driverOpts) : null;
+    return {
+      location: { kind: 'volume', ...host, name: own?.name ?? volume.name, ...backing },
+      written: listWritten((source) => (source === volume.name ? '' : null)),
+    };
+  }
+  if (!isPathPayload(payload)) return null;
+  if (payload.kind === 'host') {
+    if (!hasSameName || manifest.privatePaths?.includes(payload.name)) return null;
+    const written = listWritten((source) => (source.startsWith(payload.name) ? findBelow(source, payload.name) : null));
+    return { location: { kind: 'path', ...host, path: payload.name }, written };
+  }
+  const treePath = toTreePath(payload);
+  const path = toRepositoryPath(treePath);
+  // The manifest has absolute paths below the old state directory and overlay, which may both have been elsewhere.
+  const suffix = `/${path.replace(/^(?:\.\.\/)+/, '')}`;
+  const wasInTree = manifest.mounts?.some(
+    ({ type, source }) => type === 'project-path' && findBelow(source, suffix) === '',
+  );
+  const { overlay } = deps.hostFiles;
+  const isInOverlay = readPins(deps.state, target).has(path) || (!applied && hasSameName && !wasInTree);
+  const folder = deps.state.stack.generations.get(target)?.folders[treePath] ?? treePath;
+  const live =
+    overlay !== null && isInOverlay ? join(overlay, path) : join(getTreeDir(deps.settings.stateDir, target), folder);
+  return {
+    location: { kind: 'path', ...host, path: live },
+    written: listWritten((source) => findBelow(source, suffix)),
+  };
+}
+
+/** Returns what follows the first `folder` in `path`, or null if `path` has no such folder. */
+function findBelow(path: string, folder: string): string | null {
+  const index = `${path}/`.indexOf(`${folder}/`);
+  return index < 0 ? null : path.slice(index + folder.length + 1);
+}

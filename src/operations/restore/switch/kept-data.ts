@@ -1,0 +1,42 @@
+// Selects the parts of a switch's target that keep their live contents, because they are another stack's data.
+import { Fault } from '../../../core/fault.ts';
+import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
+import type { KeptData, RestorePlan } from '../../../state/records/restore-plan.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { getFolderHost } from '../swarm/folder-nodes.ts';
+
+export const toInnerLocation = (folder: string, path: string, kind: 'folder' | 'file' = 'folder'): DataLocation => ({
+  kind,
+  path: `${folder}/${path}`,
+  within: folder,
+});
+
+/** Nothing is lost where the live data is missing or empty, so the archive fills that. */
+export async function listKeptData(
+  deps: Dependencies,
+  plan: RestorePlan,
+  payload: { readonly kind: string; readonly name: string | null },
+  live: DataLocation,
+  signal: AbortSignal,
+): Promise<readonly KeptData[]> {
+  const kept: KeptData[] = [];
+  for (const part of plan.kept ?? []) {
+    if (part.kind !== payload.kind || part.payload !== payload.name) continue;
+    const location = part.path === '' || live.kind === 'volume' ? live : toInnerLocation(live.path, part.path);
+    if (await mayHoldData(getFolderHost(deps, plan, getLocationName(live)), location, signal)) kept.push(part);
+  }
+  return kept;
+}
+
+async function mayHoldData(deps: Dependencies, location: DataLocation, signal: AbortSignal): Promise<boolean> {
+  const { payloads } = requireArchiveTools(deps);
+  if (location.kind === 'volume' && (await payloads.inspectVolume(location.name, signal)) === null) return false;
+  try {
+    return !['missing', 'empty'].includes(await payloads.findContents(location, signal));
+  } catch (error) {
+    // What cannot be read may be there.
+    if (error instanceof Fault && !signal.aborted) return true;
+    throw error;
+  }
+}
