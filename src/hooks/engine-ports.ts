@@ -2,12 +2,15 @@
 
 import { withReplicas } from '../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
+import { listAnonymousMounts } from '../core/diff/containers.ts';
+import { isDraining } from '../core/diff/draining.ts';
 import { listDependencies } from '../core/diff/stages.ts';
 import { Fault } from '../core/fault.ts';
 import { confineJob } from '../core/hook/confine-job.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { listJobLinks } from '../core/hook/job-links.ts';
 import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
+import type { Drain } from '../core/spec/load/compose/drain.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
 import type { ContainerEngine } from '../ports/container-engine.ts';
@@ -21,6 +24,8 @@ export interface HookAdapters {
   /** Pulls a job's missing image. Defaults to the engine's own pull. */
   pull?(image: string, signal: AbortSignal): Promise<void>;
   http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
+  /** Drains and stops containers. Those that retire are removed, and so are most that have run a drain command. */
+  stop(containers: readonly ObservedContainer[], reason: 'make-way' | 'retire', signal: AbortSignal): Promise<unknown>;
 }
 
 export interface JobProject {
@@ -33,7 +38,7 @@ export interface HookStack {
   readonly home: string;
   /** The state of the services that run during the hook. In a pre phase, this is the previously deployed state. */
   readonly desired: Desired;
-  /** Loads the Compose model. It is called only when a service container must be created. */
+  /** Loads the Compose model. It is called only to create a service container, or to run its `pre_stop` hooks. */
   model(signal: AbortSignal): Promise<Model>;
   /** Jobs always use the revision being deployed, so that a migration runs with the new version. */
   readonly jobs: { readonly desired: Desired; model(signal: AbortSignal): Promise<Model> };
@@ -41,6 +46,7 @@ export interface HookStack {
   prepareJob?(service: string | null, signal: AbortSignal): Promise<JobProject>;
   /** Returns whether the service runs once and exits, or null if that is unknown. */
   isOneShot?(service: string): boolean | null;
+  readDrain?(service: string): Drain | null;
   /** Further valid service names, whose definitions are unavailable. */
   readonly extraServices?: readonly string[];
   /** Replaces the secret placeholders in the values with the secrets. */
@@ -64,8 +70,9 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
       .sort((left, right) => left.number - right.number);
   }
 
+  // A container whose drain was interrupted still runs, but is no replica any more.
   const filterAlive = (containers: readonly ObservedContainer[]) =>
-    containers.filter((container) => ALIVE.has(container.state));
+    containers.filter((container) => ALIVE.has(container.state) && !isDraining(container));
 
   async function findRunningContainer(service: string, signal: AbortSignal): Promise<ObservedContainer> {
     const found = (await listContainers(service, signal)).find((container) => container.state === 'running');
@@ -74,19 +81,36 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
   }
 
   async function stopSurplus(service: string, count: number, signal: AbortSignal): Promise<void> {
-    for (const container of filterAlive(await listContainers(service, signal)).slice(count)) {
-      signal.throwIfAborted();
-      if (container.state === 'paused') await runtime.unpause(container.id, signal);
-      // Do not abort this call. The engine would continue the stop and could kill a container that has since been
-      // restored.
-      await runtime.stop(container.id, new AbortController().signal);
-    }
+    const surplus = filterAlive(await listContainers(service, signal)).slice(count);
+    for (const { id, state } of surplus) if (state === 'paused') await runtime.unpause(id, signal);
+    await adapters.stop(surplus, 'make-way', signal);
+  }
+
+  /** Lists a service's containers, after replacing or removing those that a drain command has left useless. */
+  async function listUsable(
+    service: string,
+    count: number,
+    signal: AbortSignal,
+  ): Promise<readonly ObservedContainer[]> {
+    const all = await listContainers(service, signal);
+    await adapters.stop(all.filter(isDraining), 'retire', signal);
+    const rest = all.filter((container) => !isDraining(container));
+    // A drained container was kept only for its anonymous volumes, which Compose's recreate carries over.
+    const wasKept = (container: ObservedContainer): boolean =>
+      container.state === 'exited' && listAnonymousMounts(container).length > 0;
+    if (count <= filterAlive(rest).length || !rest.some(wasKept) || !stack.readDrain?.(service)?.command) return rest;
+    const model = withReplicas(await stack.model(signal), service, rest.length);
+    // Compose recreates all containers of a service.
+    await stopSurplus(service, 0, signal);
+    const { project, projectDir } = desired;
+    await runtime.up({ project, projectDir, model, services: [service], forceRecreate: true, noStart: true, signal });
+    return listContainers(service, signal);
   }
 
   /** Stops and starts existing containers to preserve their data. Compose creates only those that are missing. */
   async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
     assertServiceExists(stack, service);
-    const existing = await listContainers(service, signal);
+    const existing = await listUsable(service, count, signal);
     const missing = count - filterAlive(existing).length;
     if (missing < 0) return stopSurplus(service, count, signal);
     const idle = existing.filter((container) => container.state === 'exited' || container.state === 'created');

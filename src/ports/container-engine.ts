@@ -97,6 +97,9 @@ export interface ContainerUsage {
 export interface ExecInput {
   readonly command: readonly string[];
   readonly user?: string;
+  /** Defaults to the container's own. */
+  readonly workingDir?: string;
+  readonly privileged?: boolean;
   readonly environment?: Readonly<Record<string, string>>;
   /** If it throws, the command is killed before it sees an end of its input, and `exec` throws the same error. */
   readonly stdin?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
@@ -144,8 +147,6 @@ export interface ContainerEngine {
   resolve(input: ResolveInput): Promise<string>;
 
   up(input: UpInput): Promise<void>;
-  /** Stops the services through Compose, which runs their `pre_stop` hooks. */
-  stopServices(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
   /** Removes a project's containers and networks by label. It never removes volumes. */
   down(project: string, signal: AbortSignal): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;

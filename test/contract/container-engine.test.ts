@@ -621,7 +621,7 @@ describe.each([
     test('services report shared namespaces, stop individually and start without being recreated', async () => {
       const target = world.project();
       const a = service();
-      const text = await up(target, file({ a, b: service({ network_mode: 'service:a' }) }));
+      await up(target, file({ a, b: service({ network_mode: 'service:a' }) }));
       const [first, second] = [
         await getContainer(target.project, 'a', 'all'),
         await getContainer(target.project, 'b', 'all'),
@@ -629,11 +629,11 @@ describe.each([
       expect(first.detail?.shares).toEqual([]);
       expect(second.detail?.shares).toEqual([{ what: 'network', id: first.id }]);
       const input = { project: target.project, projectDir: target.directory, signal: signal() };
-      await world.runtime.stopServices({ ...input, model: { text }, services: ['b'] });
+      await world.runtime.stop(second.id, signal());
       expect((await getContainer(target.project, 'a')).state).toBe('running');
       expect((await getContainer(target.project, 'b')).state).toBe('exited');
       const other = await resolve({ ...target, text: file({ a: { ...a, user: '0' } }) });
-      await world.runtime.stopServices({ ...input, model: { text: other }, services: ['a'] });
+      await world.runtime.stop(first.id, signal());
       await world.runtime.up({
         ...input,
         model: { text: other },

@@ -163,7 +163,11 @@ describe.each([
         signal: signal(),
       });
     const ports: HookPorts = createHookPorts(
-      { ...world, http: () => Promise.reject(new Error('no requests here')) },
+      {
+        ...world,
+        http: () => Promise.reject(new Error('no requests here')),
+        stop: (containers, _reason, signal) => Promise.all(containers.map(({ id }) => world.engine.stop(id, signal))),
+      },
       {
         home: root,
         desired,

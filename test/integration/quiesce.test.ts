@@ -66,7 +66,7 @@ volumes: { data: {} }
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: sleep 9999,
       depends_on: { migrate: { condition: service_completed_successfully } },
       post_start: [{ command: [sh, -c, "echo post_start >>/data/log"] }],
-      pre_stop: [{ command: [sh, -c, "echo pre_stop >>/data/log"] }] }
+      pre_stop: [{ command: [sh, -c, "echo $$STEP >>log"], working_dir: /data, environment: [STEP=pre_stop] }] }
   client: { ${SMALL}, network_mode: "service:vpn", command: sleep 9999 }
   cache:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: sleep 9999,

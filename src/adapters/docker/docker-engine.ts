@@ -303,8 +303,6 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => resolveSlots.run(() => compose.resolve(input)),
     up,
-    stopServices: (input) =>
-      mutateProject(input, () => withEngine(host, input.signal, (signal) => compose.stop({ ...input, signal }))),
     down,
     build: (input) => withEngine(host, input.signal, (signal) => compose.build({ ...input, signal })),
     buildxVersion: (signal) => readBuildxVersion(run, environment, signal),

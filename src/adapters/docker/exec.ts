@@ -45,7 +45,8 @@ export async function execInContainer(
     command: input.command,
     user: input.user ?? '',
     environment: [...environment, marker],
-    privileged: false,
+    privileged: input.privileged ?? false,
+    workingDir: input.workingDir ?? '',
     hasInput: input.stdin !== undefined,
   });
   if (input.signal.aborted) return { exitCode: -1, timedOut: true };
@@ -98,6 +99,7 @@ export async function createExec(
     readonly user: string;
     readonly environment: readonly string[];
     readonly privileged: boolean;
+    readonly workingDir?: string;
     readonly hasInput?: boolean;
     readonly hasTty?: boolean;
   },
@@ -114,6 +116,7 @@ export async function createExec(
       User: input.user,
       Env: input.environment,
       Privileged: input.privileged,
+      ...(input.workingDir && { WorkingDir: input.workingDir }),
     },
   });
   return Id;

@@ -52,7 +52,10 @@ export interface ComposeService
   readonly pre_stop?: readonly ComposeHook[];
 }
 
-export type ComposeHook = Keys<'user'> & Keys<'environment', Named<string>> & { readonly command: readonly string[] };
+export interface ComposeHook extends Keys<'user' | 'working_dir'>, Keys<'privileged', boolean> {
+  readonly command: readonly string[];
+  readonly environment?: Named<string | null>;
+}
 
 export interface ComposeBuild
   extends Keys<'dockerfile' | 'dockerfile_inline'>,

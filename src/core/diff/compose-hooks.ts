@@ -1,7 +1,9 @@
-// Detects the lifecycle hooks of the Compose specification. They run only if Compose starts or stops the service.
+// Detects the lifecycle hooks of the Compose specification. The engine knows nothing of them.
 
 import type { DesiredService } from '../state/desired.ts';
 import { hasField } from '../state/service-fields.ts';
+
+export const hasPreStopHooks = (service: DesiredService): boolean => hasField(service, /^pre_stop\./);
 
 export const hasComposeHooks = (service: DesiredService): boolean =>
   hasField(service, /^(pre_start|post_start|pre_stop)\./);

@@ -60,10 +60,6 @@ export function chooseRollout(desired: Desired, service: DesiredService, seen: O
   return config && findObstacle(desired, service, config, seen) === null ? config : null;
 }
 
-/** Whether a `pre_stop` hook has options that only Compose can apply. */
-export const hasComposeOnlyPreStop = (service: DesiredService): boolean =>
-  hasField(service, /^pre_stop\.\d+\.(working_dir|privileged)$/);
-
 function findObstacle(
   desired: Desired,
   service: DesiredService,
@@ -83,7 +79,6 @@ function findObstacle(
   ];
   if (anonymous) return `a new container would not get the data of the anonymous volume at ${anonymous}`;
   if (hasPreStartHooks(service)) return 'Compose skips `pre_start` while a container of the service is running';
-  if (hasComposeOnlyPreStop(service)) return 'its `pre_stop` hook uses `working_dir` or `privileged`';
   const network = service.networks.find(({ name }) => recreatedNetworks.has(name));
   return network ? `its network ${network.name} is recreated` : null;
 }

@@ -26,6 +26,7 @@ import { getNodeFacts } from '../nodes/node-facts.ts';
 import { listNodesInUse } from '../nodes/nodes-in-use.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
+import { readDrain } from '../runtime/compose/stop-service.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
 import { prepareJobProject } from './job-project.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
@@ -83,6 +84,7 @@ export function createRestoreOnlyDeps(
         extraServices: Object.keys(captured),
         resolveSecrets: () => Promise.reject(new Error('secrets are unavailable while restoring replica counts')),
       },
+      { note },
     ),
     refs: { resolve: async (text) => text },
     ...(note ? { note } : {}),
@@ -133,6 +135,7 @@ export function createHookDeps(
         home: getStacksDir(settings.stateDir),
         desired: running.desired,
         model: (signal) => loadPinnedModel(ctx, running, signal),
+        readDrain: (service) => readDrain(subject, service),
         isOneShot: (service) => isOneShot(service, running.desired, applied),
         ...(ctx.createArchive
           ? { backup: (_reason: string, signal: AbortSignal) => ctx.createArchive!(stack.name, signal) }
@@ -154,6 +157,7 @@ export function createHookDeps(
           );
         },
       },
+      { note, timeoutMs: stack.timeoutMs },
     ),
     refs: createRefs({
       hook: resolveHookRef,

@@ -3,10 +3,12 @@
 import { ignoreCodes } from '../../core/fault.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
+import type { HookDeps } from '../../hooks/run.ts';
 import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import type { OperationContext } from '../context.ts';
 import { pullImage } from '../images/fetched-images.ts';
+import { stopService } from '../runtime/compose/stop-service.ts';
 import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
 import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
@@ -16,10 +18,23 @@ export function createRuntimePorts(
   runtime: RuntimeKind | undefined,
   http: HookAdapters['http'],
   stack: HookStack,
+  { note, timeoutMs }: { readonly note?: HookDeps['note']; readonly timeoutMs?: number | null },
 ): HookPorts {
   const { engine, jobs, clock } = ctx.deps;
-  if (runtime !== 'swarm')
-    return createHookPorts({ engine, jobs, http, pull: (image, signal) => pullImage(ctx.deps, image, signal) }, stack);
+  if (runtime !== 'swarm') {
+    const stopSettings = { ...stack, timeoutMs };
+    return createHookPorts(
+      {
+        engine,
+        jobs,
+        http,
+        pull: (image, signal) => pullImage(ctx.deps, image, signal),
+        stop: (containers, reason, signal) =>
+          stopService({ deps: ctx.deps, signal, note, stopSettings }, containers, reason),
+      },
+      stack,
+    );
+  }
   return createSwarmHookPorts(
     {
       swarm: returnServicesToNode(ctx.deps),

@@ -12,6 +12,7 @@ import type { HookPorts } from '../../ports/hooks.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { stopService } from '../runtime/compose/stop-service.ts';
 import { createHookDeps } from './hook-dependencies.ts';
 
 const RESTORE_MS = 5 * 60_000;
@@ -120,7 +121,7 @@ async function restoreService(
   );
   // One that its restart policy repeats has failed, and would never end.
   if (oneShots.some(({ state, detail }) => state !== 'restarting' && !detail?.restartCount)) return false;
-  for (const { id } of oneShots) await ctx.deps.engine.stop(id, signal);
+  await stopService({ deps: ctx.deps, signal }, oneShots, 'halt');
   if ((await ports.replicas(name, signal)) < count) await ports.scale(name, count, signal);
   return true;
 }

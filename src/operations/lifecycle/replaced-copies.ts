@@ -12,6 +12,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listOutdatedMarks, updateRetiredMarks } from '../reconcile/retired-marks.ts';
+import { stopService } from '../runtime/compose/stop-service.ts';
 import { probeNode } from '../runtime/node-outage.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
@@ -54,13 +55,13 @@ export async function stopForGood(
   stack: string,
   signal: AbortSignal,
 ): Promise<readonly ObservedContainer[]> {
-  const { engine } = ctx.forStack(stack).deps;
+  const { deps } = ctx.forStack(stack);
   const containers = await observeStack(ctx, stack);
   for (const { id, detail } of containers)
-    if (detail?.resources.restart !== 'no') await engine.setRestartPolicy(id, 'no', signal);
+    if (detail?.resources.restart !== 'no') await deps.engine.setRestartPolicy(id, 'no', signal);
   // The engine may have restarted a container in the meantime.
   const active = (await observeStack(ctx, stack)).filter(isActiveContainer);
-  await Promise.all(active.map(({ id }) => engine.stop(id, signal)));
+  await stopService({ deps, signal }, active, 'halt');
   return containers;
 }
 

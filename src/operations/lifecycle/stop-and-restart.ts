@@ -14,8 +14,14 @@ import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { withGate } from '../guards/with-stack-run.ts';
-import { type ComposeHookInput, loadComposeHookInput, selectService } from '../runtime/compose/compose-hook-input.ts';
+import {
+  type ComposeHookInput,
+  createStopSettings,
+  loadComposeHookInput,
+  selectService,
+} from '../runtime/compose/compose-hook-input.ts';
 import { isRunning } from '../runtime/compose/select-restart.ts';
+import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.ts';
 import { isOneShot, RestartWatch } from './restart-watch.ts';
 
 export interface StopOptions {
@@ -85,36 +91,23 @@ export async function stopContainers(
   quiesced: readonly QuiescedContainer[],
   { signal, note = () => {} }: StopOptions,
 ): Promise<void> {
-  const { engine, redact } = ctx.deps;
-  const applied = findInInventory(ctx.deps, stack);
-  const hasHooks = applied?.desired.services.some(hasComposeHooks) ?? false;
-  const containers = applied && hasHooks ? await observeProject(ctx, applied.project) : [];
-  const loadHooks = createHookLoader(ctx, stack, signal);
-  const handled = new Set<string>();
-  // The engine completes a stop whose request was cancelled. Without this wait, the restart would find the container
-  // still running and skip it, and the container would then stay down.
-  const finishIfCancelled = (call: Promise<void>, how: 'stop' | 'pause', ids: readonly string[]): Promise<void> =>
-    call.catch(async (error: unknown) => {
-      if (signal.aborted)
-        await Promise.allSettled(ids.map(async (id) => engine[how](id, new AbortController().signal)));
-      throw error;
-    });
-  for (const { id, how } of quiesced.toReversed()) {
+  if (quiesced.length === 0) return;
+  const { deps } = ctx;
+  const applied = findInInventory(deps, stack);
+  const containers = await observeProject(ctx, applied?.project ?? getProjectName(stack));
+  let loading: Promise<ComposeHookInput> | undefined;
+  const loadHooks = (): Promise<ComposeHookInput> => (loading ??= loadComposeHookInput(ctx, applied, signal));
+  const scope = { deps, signal, note, stopSettings: applied ? createStopSettings(applied, loadHooks) : undefined };
+  const affected = quiesced.toReversed().flatMap(({ id, how }) => {
+    const container = containers.find((candidate) => candidate.id === id);
+    return container ? [{ container, how }] : [];
+  });
+  for (const replicas of Map.groupBy(affected, ({ container }) => container.service).values()) {
+    const select = (mode: Quiesce): readonly ObservedContainer[] =>
+      replicas.filter(({ how }) => how === mode).map(({ container }) => container);
     signal.throwIfAborted();
-    if (how === 'rejoin') continue;
-    const service = containers.find((container) => container.id === id)?.service;
-    if (how === 'stop' && service !== undefined && !handled.has(service)) {
-      handled.add(service);
-      const hooks = await loadHooks(service);
-      const replicas = containers.filter((container) => container.service === service);
-      const ids = quiesced.flatMap(({ id }) => (replicas.some((replica) => replica.id === id) ? id : []));
-      const stopping = hooks?.up && engine.stopServices(selectService(hooks.up, service, containers));
-      const problem = stopping
-        ? (await catchRefusal(finishIfCancelled(stopping, how, ids)))?.message
-        : hooks?.loadError;
-      if (problem) note(`warning: stopping ${service} without its pre_stop hooks: ${redact(problem)}`);
-    }
-    await finishIfCancelled(engine[how](id, signal), how, [id]);
+    await stopService(scope, select('stop'), 'interrupt');
+    for (const { id } of select('pause')) await finishIfCancelled(signal, (signal) => deps.engine.pause(id, signal));
   }
 }
 

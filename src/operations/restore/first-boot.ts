@@ -14,6 +14,7 @@ import type { OperationContext } from '../context.ts';
 import { clearHookRun } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { stopService } from '../runtime/compose/stop-service.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
@@ -143,6 +144,9 @@ export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, 
 async function stopCleanly(ctx: OperationContext, desired: Desired, signal: AbortSignal): Promise<void> {
   const containers = await observeProjectContainers(ctx, desired.project);
   for (const { name } of sortByStartOrder(desired.services).toReversed())
-    for (const container of containers)
-      if (container.service === name && container.state === 'running') await ctx.deps.engine.stop(container.id, signal);
+    await stopService(
+      { deps: ctx.deps, signal },
+      containers.filter(({ service, state }) => service === name && state === 'running'),
+      'halt',
+    );
 }

@@ -103,7 +103,7 @@ describe('the restart after a backup', () => {
       depends_on: { migrate: { condition: service_completed_successfully } } }`);
     const { startOrder } = sim.world.container('shop-migrate-1');
     await backUp();
-    expect(listCalls()).toEqual(['stopServices', 'stop app', 'up']);
+    expect(listCalls()).toEqual(['exec app', 'stop app', 'up']);
     expect(sim.world.container('shop-migrate-1').startOrder).toBe(startOrder);
     expect(sim.world.container('shop-app-1').state).toBe('running');
   });

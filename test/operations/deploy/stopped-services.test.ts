@@ -44,6 +44,32 @@ describe('a service that a pre hook scales down', () => {
     expect(fleet.sim.deps.store.attempt('shop')?.stopped).toBeUndefined();
   });
 
+  describe('with a drain command', () => {
+    const DRAINED = { pre_stop: [{ command: ['true'] }], 'x-windlass': { drain: { command: ['true'] } } };
+    const failing = (app: object) => ({ ...release(2, app), jobs: { migrate: { script: 'exit 1' } } });
+    const getApp = () => fleet.sim.world.container('shop-app-1');
+
+    it('is drained and runs `pre_stop` before the migration', async () => {
+      await apply(fleet.sim, release(1, DRAINED));
+      const { id } = getApp();
+      fleet.sim.world.clearCalls();
+      expect(await apply(fleet.sim, release(2, DRAINED))).toBe('-app1 +migrate -migrate +app2');
+      const calls = fleet.sim.world.mutatingCalls().filter(({ target }) => target.includes(id));
+      expect(calls.map(({ method }) => method)).toEqual(['rename', 'exec', 'exec', 'remove']);
+    });
+
+    it.each([
+      ['', DRAINED],
+      [' with the same anonymous volume', { ...DRAINED, volumes: ['/cache'] }],
+    ])('returns after a failure in a new container%s', async (_name, app) => {
+      await apply(fleet.sim, release(1, app));
+      const before = structuredClone(getApp());
+      expect(await apply(fleet.sim, failing(app), 'HOOK_FAILED')).toBe('-app1 +migrate -migrate +app1');
+      expect(getApp().id).not.toBe(before.id);
+      expect(getApp().mounts).toEqual(before.mounts);
+    });
+  });
+
   it('returns in the old version if the hook asks for that', async () => {
     await apply(fleet.sim, release(1));
     const back = { pre_update: [...hooks.pre_update, { scale: { app: 'ref+hook://previous' } }] };

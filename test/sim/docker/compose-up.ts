@@ -66,11 +66,6 @@ export function simulateDown(engine: SimEngine, project: string): void {
   }
 }
 
-export function simulateStop(engine: SimEngine, project: string, services: readonly string[]): void {
-  for (const service of services)
-    for (const container of listContainers(engine, project, service)) engine.stop(container);
-}
-
 function dependencyOrder(model: Loose, selected: readonly string[]): string[] {
   const order: string[] = [];
   const visit = (name: string, path: readonly string[]) => {

@@ -11,7 +11,7 @@ import type { ContainerDetail, EngineEvent, ObservedImage } from '../../../src/c
 import type { ContainerEngine, LogLine } from '../../../src/ports/container-engine.ts';
 import { readScript } from './behaviour.ts';
 import { getServiceImage, invalidProjectFault, readEnvFile, resolveProject } from './compose-config.ts';
-import { simulateDown, simulateStop, simulateUp } from './compose-up.ts';
+import { simulateDown, simulateUp } from './compose-up.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine-state.ts';
 import { buildSimImage, pullSimImage, readSimDigest, removeSimImage, type SimBuild } from './images.ts';
 import { CrashError, type SimWorld } from './world.ts';
@@ -326,21 +326,6 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
                 );
               memory.invalidateProject(input.project);
             }
-          }),
-      ),
-
-    stopServices: (input) =>
-      call(
-        {
-          method: 'stopServices',
-          mutating: true,
-          target: `${input.project}: ${input.services.join(' ')}`,
-          signal: input.signal,
-        },
-        () =>
-          memory.runOwnOperation(input.project, async () => {
-            memory.invalidateProject(input.project);
-            simulateStop(engine, input.project, input.services);
           }),
       ),
 

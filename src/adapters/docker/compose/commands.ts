@@ -29,7 +29,7 @@ import { createComposeIdentifier, type InstalledCompose } from './version.ts';
 
 export interface ComposeLimits {
   readonly resolveMs: number;
-  /** The deadline for `up`, `stop` and `down`, unless the caller aborts earlier. */
+  /** The deadline for `up` and `down`, unless the caller aborts earlier. */
   readonly upMs: number;
   readonly buildMs: number;
   readonly modelBytes: number;
@@ -39,7 +39,6 @@ export interface Compose {
   identify(signal?: AbortSignal): Promise<InstalledCompose>;
   resolve(input: ResolveInput): Promise<string>;
   up(input: UpInput): Promise<void>;
-  stop(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
   /** Removes a project by its label. The caller must check for resources that Compose missed. */
   down(project: string, signal: AbortSignal): Promise<void>;
@@ -289,16 +288,6 @@ export function openCompose(options: {
           },
         );
       }
-      if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
-    },
-
-    async stop(input) {
-      if (input.services.length === 0) return;
-      const output = await runCompose({
-        ...(await buildModelOptions(input)),
-        args: [...buildModelArguments(input), 'stop', '--', ...input.services],
-        deadlineMs: limits.upMs,
-      });
       if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
     },
 

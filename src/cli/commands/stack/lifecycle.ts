@@ -15,7 +15,7 @@ function printRunState({ io, json }: Pick<CommandContext, 'io' | 'json'>, result
   else for (const name of containers) io.print(name);
   if (skippedHooksReason !== undefined)
     io.log(
-      `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
+      `${io.stderrPainter.paint('yellow', 'warning')}: not all post_start and pre_stop hooks have completed: ${skippedHooksReason}`,
     );
   io.log(
     containers.length === 0

@@ -15,6 +15,7 @@ import { isController } from '../../backup/other-users.ts';
 import type { OperationContext } from '../../context.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { planQuiesce, restartContainers, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { stopService } from '../../runtime/compose/stop-service.ts';
 
 /** Everything through which a container can reach the data. */
 export interface DataReach {
@@ -125,7 +126,8 @@ export async function stopUsers(
   for (const { id, state } of users) if (state === 'paused') await engine.unpause(id, signal);
   const active = users.filter(isActiveContainer).toReversed();
   const stopped = new Set<string>();
-  for (const { id, project, oneOff } of active) {
+  for (const container of active) {
+    const { id, project, oneOff } = container;
     const stack = formatStackId(project, ctx.node.name);
     if (!oneOff && !stopped.has(id) && store.applied(stack)) {
       // A deployed stack stops in dependency order, with its `pre_stop` hooks.
@@ -137,7 +139,7 @@ export async function stopUsers(
       await stopContainers(ctx, stack, stops, { signal });
       for (const stop of stops) stopped.add(stop.id);
     }
-    if (!stopped.has(id)) await engine.stop(id, signal);
+    if (!stopped.has(id)) await stopService({ deps: ctx.deps, signal }, [container], 'halt');
   }
 }
 

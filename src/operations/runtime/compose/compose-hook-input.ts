@@ -1,15 +1,16 @@
-// Loads what Compose needs to stop and start the deployed services that have lifecycle hooks.
+// Loads what is needed to stop and start the deployed services that have lifecycle hooks.
 import { withReplicas } from '../../../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
-import { asFault } from '../../../core/fault.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadPinnedModel } from '../../images/pin-model.ts';
+import type { StopSettings } from './stop-service.ts';
 
 export interface ComposeHookInput {
-  /** The services with `pre_start`, `post_start` or `pre_stop` hooks, which only Compose can run. */
+  /** The services with `pre_start`, `post_start` or `pre_stop` hooks. */
   readonly hooked: ReadonlySet<string>;
   /** The input for Compose. Null if no service has such hooks, or if the deployed model cannot be loaded. */
   readonly up: Omit<UpInput, 'services' | 'forceRecreate'> | null;
@@ -47,6 +48,16 @@ export async function loadComposeHookInput(
     return skipHooks(`cannot load the deployed revision: ${message}`);
   }
 }
+
+/** Returns the settings with which a deployed stack runs its `pre_stop` hooks. */
+export const createStopSettings = ({ desired }: Applied, load: () => Promise<ComposeHookInput>): StopSettings => ({
+  desired,
+  async model() {
+    const { up, loadError } = await load();
+    if (!up) throw new Fault('COMPOSE_FAILED', loadError ?? 'the deployed revision has no lifecycle hooks');
+    return up.model;
+  },
+});
 
 /** Limits the input to the existing containers of one service, so that Compose creates and removes none. */
 export function selectService(

@@ -1,7 +1,6 @@
 // Runs a stack as a Compose project on one engine.
 
 import { withReplicas } from '../../../core/compose/edit-model.ts';
-import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
@@ -23,10 +22,10 @@ import { readLogTail } from '../log-tail.ts';
 import type { Availability, RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
-import { drainContainers, retireContainers } from './retire.ts';
 import { estimateRolloutMs } from './rollout.ts';
 import { SettleWatch } from './settle-watch.ts';
 import { assessService, startService } from './start-service.ts';
+import { stopService } from './stop-service.ts';
 import { applyOwners, listOwnerCorrections } from './volume-owners.ts';
 
 export class ComposeRuntime implements StackRuntime {
@@ -109,7 +108,7 @@ export class ComposeRuntime implements StackRuntime {
     signal: AbortSignal,
   ): AsyncIterable<ScaledService> {
     const { engine } = this.#deps;
-    const { project, projectDir, services } = stack.resolved.desired;
+    const { project, projectDir } = stack.resolved.desired;
     // Observe again, because a pre hook may have changed the replica count since the stack was evaluated.
     const index = await this.observeHealth(stack);
     const run = new ConvergeRun(this.#deps, this.#observer, stack, { signal, note: () => {} });
@@ -118,10 +117,8 @@ export class ComposeRuntime implements StackRuntime {
       const containers = listProjectContainers(index, project)
         .filter((container) => container.service === service && !container.oneOff)
         .sort((a, b) => a.number - b.number);
-      // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
-      const needsCompose = services.some((spec) => spec.name === service && hasComposeHooks(spec));
-      await (needsCompose ? drainContainers : retireContainers)(run, containers.slice(after));
-      if (containers.length < after || (needsCompose && containers.length > after)) {
+      await stopService(run, containers.slice(after), 'retire');
+      if (containers.length < after) {
         const model = withReplicas(await stack.resolved.model(signal), service, after);
         await engine.up({
           project,

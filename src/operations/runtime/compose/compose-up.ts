@@ -7,23 +7,20 @@ import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { startsContainer } from '../../../core/diff/stages.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { reattachVolumes } from './reattach-volumes.ts';
-import { needsComposeScaleDown, removeContainers } from './removals.ts';
-import { drainContainers, retireContainers } from './retire.ts';
+import { removeContainers } from './removals.ts';
+import { stopService } from './stop-service.ts';
 import { upUntilSuperseded } from './supersede-up.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
 
 /** Makes the changes that need Compose, and returns the starts, restarts and signals that are left. */
 export async function createAndStart(run: ConvergeRun, changes: readonly Change[]): Promise<readonly Change[]> {
-  const { engine } = run.deps;
-  const removals = changes.filter((change) => change.repair === 'remove');
   await removeContainers(
     run,
-    removals.filter((change) => !needsComposeScaleDown(run, change)),
+    changes.filter((change) => change.repair === 'remove'),
   );
   const created = changes.filter(({ repair }) => repair === 'create' || repair === 'recreate');
-  const composed = [...created, ...removals.filter((change) => needsComposeScaleDown(run, change))];
-  for (const change of composed) run.beginChange(change);
-  const services = new Set([...composed.map((change) => change.service), ...listComposeStarts(run, changes)]);
+  for (const change of created) run.beginChange(change);
+  const services = new Set([...created.map((change) => change.service), ...listComposeStarts(run, changes)]);
   const dependents = changes.filter(
     ({ cause, service }) =>
       cause === 'dependency-anew' &&
@@ -37,18 +34,15 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
   for (const name of services) {
     const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);
     if (outdated.length === 0) continue;
-    if (!canReplaceSingly(run, name, changes)) forced.add(name);
-    else await retireContainers(run, run.listContainersOf(outdated));
+    if (!canReplaceSingly(run, name)) forced.add(name);
+    else await stopService(run, run.listContainersOf(outdated), 'retire');
   }
-  const stopping = composed.filter(({ repair, service }) => repair === 'remove' || forced.has(service));
-  await drainContainers(run, run.listContainersOf(stopping));
+  await stopService(run, run.listContainersOf(created.filter(({ service }) => forced.has(service))), 'recreate');
   // Stop dependents first, as Compose does. After a crash, the next diff then finds them stopped and starts them.
   for (const change of dependents) {
     run.beginChange(change);
     services.add(change.service);
-    if (hasComposeHooks(run.getService(change.service)))
-      await engine.stopServices({ ...up, services: [change.service] });
-    else if (change.id) await engine.stop(change.id, run.signal);
+    await stopService(run, run.listContainersOf([change]), 'interrupt');
   }
   await runComposeUp(run, services, forced, (input) => upUntilSuperseded(run, { ...up, ...input }));
   return changes.filter(
@@ -95,7 +89,7 @@ async function runComposeUp(
  * Whether the outdated replicas can be removed and added again, which leaves the current ones running. Only Compose's
  * own recreate carries an anonymous volume over, and Compose skips `pre_start` while any replica runs.
  */
-function canReplaceSingly(run: ConvergeRun, name: string, changes: readonly Change[]): boolean {
+function canReplaceSingly(run: ConvergeRun, name: string): boolean {
   const getRepair = (id: string) =>
     run.changes.find((change) => change.id === id && /^(recreate|remove)$/.test(change.repair))?.repair;
   const containers = run.containers.filter(({ service, configHash }) => service === name && configHash !== '');
@@ -103,8 +97,7 @@ function canReplaceSingly(run: ConvergeRun, name: string, changes: readonly Chan
   return (
     containers.some(({ id }) => getRepair(id) === undefined) &&
     outdated.every((container) => listAnonymousMounts(container).length === 0) &&
-    !hasPreStartHooks(run.getService(name)) &&
-    !changes.some((change) => change.service === name && needsComposeScaleDown(run, change))
+    !hasPreStartHooks(run.getService(name))
   );
 }
 

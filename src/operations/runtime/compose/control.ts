@@ -10,8 +10,9 @@ import type { OperationContext } from '../../context.ts';
 import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
 import { LogMerger, type LogSource } from '../merge-logs.ts';
-import { loadComposeHookInput, selectService } from './compose-hook-input.ts';
+import { createStopSettings, loadComposeHookInput, selectService } from './compose-hook-input.ts';
 import { isRunning, selectRestarted } from './select-restart.ts';
+import { stopService } from './stop-service.ts';
 
 export async function changeComposeRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
   const { deps, observer } = ctx;
@@ -38,32 +39,28 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
       `cannot ${action} ${stack} without the pre_start hooks of ${[...gated].join(', ')}: ${compose.loadError}`,
     );
   request.beforeChange();
-  const affected: string[] = [];
-  const handledByCompose = new Set<string>();
-  for (const container of selected) {
+  const stopSettings = applied ? createStopSettings(applied, async () => compose) : undefined;
+  const problems: string[] = [];
+  const scope = { deps, signal, stopSettings, onFailure: (problem: string) => void problems.push(problem) };
+  for (const [service, replicas] of Map.groupBy(selected, (container) => container.service)) {
     signal.throwIfAborted();
-    if (compose.up === null || !compose.hooked.has(container.service)) await deps.engine[action](container.id, signal);
-    else if (!handledByCompose.has(container.service)) {
-      handledByCompose.add(container.service);
-      const up = selectService(compose.up, container.service, containers);
-      const start = () => deps.engine.up(up);
-      const restart = () => deps.engine.stopServices(up).then(start);
-      if (action === 'stop') await deps.engine.stopServices(up);
-      else if (action === 'start') await start();
+    if (action === 'stop') await stopService(scope, replicas, 'interrupt');
+    else if (compose.up === null || !compose.hooked.has(service))
+      for (const { id } of replicas) await deps.engine[action](id, signal);
+    else {
+      const up = selectService(compose.up, service, containers);
+      const restart = () => stopService(scope, replicas, 'interrupt').then(() => deps.engine.up(up));
+      const ids = replicas.map(({ id }) => id);
+      if (action === 'start') await deps.engine.up(up);
       // If the `pre_start` hooks fail, the service must stay stopped until a heal runs them again.
-      else if (gated.has(container.service)) await restart();
-      else {
-        const running = selected.filter((replica) => replica.service === container.service).map(({ id }) => id);
-        await withQuiesceRecord(ctx, stack, running, restart);
-      }
+      else if (gated.has(service)) await restart();
+      else await withQuiesceRecord(ctx, stack, ids, restart);
     }
-    affected.push(container.name);
   }
   request.afterChange();
-  const hasHooks = containers.some(
-    (container) => affected.includes(container.name) && compose.hooked.has(container.service),
-  );
-  return { containers: affected, unhooked: hasHooks ? compose.loadError : null };
+  if (compose.loadError !== null && selected.some(({ service }) => compose.hooked.has(service)))
+    problems.push(compose.loadError);
+  return { containers: selected.map(({ name }) => name), unhooked: problems.join('; ') || null };
 }
 
 /** A container that shares another's namespaces must start after it and stop before it. */

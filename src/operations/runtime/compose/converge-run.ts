@@ -13,12 +13,13 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { RunContext } from '../stack-runtime.ts';
+import { readDrain, type StopSettings, stopService } from './stop-service.ts';
 
 export class ConvergeRun {
   readonly deps: Dependencies;
   readonly evaluated: EvaluatedStack;
   readonly desired: Desired;
-  /** The containers as the diff saw them, except for `recordStopped`. */
+  /** The containers as the diff saw them, except for those that `makeWay` has stopped. */
   containers: readonly ObservedContainer[];
   readonly changes: readonly Change[];
   readonly recreatedNetworks: ReadonlySet<string>;
@@ -26,6 +27,7 @@ export class ConvergeRun {
   readonly signal: AbortSignal;
   readonly newer: RunContext['newer'];
   readonly note: RunContext['note'];
+  readonly stopSettings: StopSettings;
   readonly #observer: EngineObserver;
 
   constructor(deps: Dependencies, observer: EngineObserver, evaluated: EvaluatedStack, ctx: RunContext) {
@@ -39,6 +41,12 @@ export class ConvergeRun {
     this.signal = ctx.signal;
     this.newer = ctx.newer;
     this.note = (line) => ctx.note(line);
+    this.stopSettings = {
+      desired: this.desired,
+      model: (signal) => evaluated.resolved.model(signal),
+      readDrain: (service) => readDrain(evaluated, service),
+      timeoutMs: this.timeoutMs,
+    };
     this.#observer = observer;
   }
 
@@ -57,11 +65,13 @@ export class ConvergeRun {
     return listStoppedServices(this.deps.store.attempt(this.evaluated.name));
   }
 
-  /** Keeps later stages from draining or stopping these containers again. */
-  recordStopped(stopped: readonly ObservedContainer[], state: 'exited' | 'removed'): void {
+  /** Stops containers that a later stage replaces, and keeps that stage from draining or stopping them again. */
+  async makeWay(stopping: readonly ObservedContainer[]): Promise<void> {
+    const removed = await stopService(this, stopping, 'make-way');
     this.containers = this.containers.flatMap((container) => {
-      if (!stopped.some(({ id }) => id === container.id)) return container;
-      return state === 'removed' ? [] : { ...container, state };
+      const isSame = ({ id }: ObservedContainer): boolean => id === container.id;
+      if (removed.some(isSame)) return [];
+      return stopping.some(isSame) ? { ...container, state: 'exited' } : container;
     });
   }
 

@@ -4,6 +4,7 @@
 
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
+import { RUNNING } from '../../../core/diff/containers.ts';
 import { affectsProcess, planStages, type Stage, startsContainer } from '../../../core/diff/stages.ts';
 import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
@@ -13,6 +14,7 @@ import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
 import { rollOut } from './rollout.ts';
 import { stopForOneShots } from './stop-early.ts';
+import { stopService } from './stop-service.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
 import { waitUntilCompleted, waitUntilHealthy } from './wait.ts';
 
@@ -109,7 +111,8 @@ async function restartContainers(run: ConvergeRun, changes: readonly Change[]): 
     if (hasComposeHooks(run.getService(change.service))) {
       restarted.add(change.service);
       const up = await run.buildUpInput([change.service]);
-      await engine.stopServices(up);
+      const replicas = (await run.observeService(change.service)).filter(({ state }) => RUNNING.has(state));
+      await stopService(run, replicas, 'interrupt');
       await engine.up(up);
     } else await engine.restart(change.id, run.signal);
   }

@@ -1,13 +1,12 @@
 // Decides when the containers that a diff removes are removed, and removes them.
 import type { Change } from '../../../core/diff/change.ts';
-import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listLeavingWriters } from '../../../core/diff/leaving-writers.ts';
 import { isOneShot } from '../../../core/diff/safe-repairs.ts';
 import { holdsPortOf, listAwaitedOneShots, type Stage, startsContainer } from '../../../core/diff/stages.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { ConvergeRun } from './converge-run.ts';
-import { retireContainers } from './retire.ts';
+import { stopService } from './stop-service.ts';
 
 interface Removals {
   /** These may be in the way of anything else. */
@@ -50,22 +49,19 @@ function listPredecessors(run: ConvergeRun, services: readonly DesiredService[])
 export async function stopPredecessors(run: ConvergeRun, stage: Stage): Promise<void> {
   const replaced = run.listContainersOf(run.changes.filter(({ repair }) => repair === 'recreate'));
   const services = [...stage.services].map((name) => run.getService(name));
-  for (const container of new Set(listPredecessors(run, services))) {
-    if (!replaced.includes(container)) continue;
-    run.note(`stopping ${container.service}, which hands its data over`);
-    await run.deps.engine.stop(container.id, run.signal);
+  const leaving = listPredecessors(run, services);
+  const stopping = replaced.filter((container) => leaving.includes(container));
+  for (const [name, containers] of Map.groupBy(stopping, ({ service }) => service)) {
+    run.note(`stopping ${name}, which hands its data over`);
+    await run.makeWay(containers);
   }
 }
-
-/** Only Compose can run `pre_stop` hooks. When scaling down, it removes the containers with the highest numbers. */
-export const needsComposeScaleDown = (run: ConvergeRun, { cause, service }: Change): boolean =>
-  cause === 'scaled-down' && hasComposeHooks(run.getService(service));
 
 export async function removeContainers(run: ConvergeRun, changes: readonly Change[]): Promise<void> {
   const isReplica = ({ cause }: Change): boolean => cause === 'scaled-down' || cause === 'leftover';
   for (const change of changes) {
     run.beginChange(change);
-    if (change.id && !isReplica(change)) await run.deps.engine.remove(change.id, run.signal);
+    if (!isReplica(change)) await stopService(run, run.listContainersOf([change]), 'discard');
   }
-  await retireContainers(run, run.listContainersOf(changes.filter(isReplica)));
+  await stopService(run, run.listContainersOf(changes.filter(isReplica)), 'retire');
 }

@@ -8,7 +8,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { ConvergeRun } from './converge-run.ts';
-import { readDrain, retireContainers } from './retire.ts';
+import { readDrain, stopService } from './stop-service.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
 import { createContainerFault, waitUntilStable } from './wait.ts';
 
@@ -24,7 +24,7 @@ export async function rollOut(run: ConvergeRun, name: string, config: UpdateConf
   const useless = containers.filter((container) =>
     outdated.has(container.id) ? container.state !== 'running' : isBroken(container),
   );
-  await retireContainers(run, useless);
+  await stopService(run, useless, 'retire');
   const usable = containers.filter((container) => !useless.includes(container));
   const old = usable
     .filter(({ id }) => outdated.has(id))
@@ -40,7 +40,7 @@ export async function rollOut(run: ConvergeRun, name: string, config: UpdateConf
     const batch = old.splice(0, config.parallelism);
     if (startsFirst) await rollout.launch(old.length + batch.length, replicas - old.length, true);
     run.note(`removing ${batch.map((container) => container.name).join(', ')}`);
-    await retireContainers(run, batch);
+    await stopService(run, batch, 'retire');
     if (!startsFirst) await rollout.launch(old.length, replicas - old.length, false);
     if (old.length > 0 && config.delayMs > 0) await run.sleep(config.delayMs);
   }
@@ -109,7 +109,7 @@ class Rollout {
       if (isServing && before.some(({ id }) => id === container.id)) continue;
       this.#run.note(`removing ${container.name}: the update failed, and the old containers keep running`);
       // The deploy's own signal may be the reason for the failure.
-      await this.#run.deps.engine.remove(container.id, AbortSignal.timeout(CLEANUP_MS));
+      await stopService({ deps: this.#run.deps, signal: AbortSignal.timeout(CLEANUP_MS) }, [container], 'discard');
     }
   }
 }

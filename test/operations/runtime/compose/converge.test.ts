@@ -268,26 +268,33 @@ describe('one apply', () => {
     sim.world.kill('shop-web-1');
     sim.world.kill('shop-plain-1');
     await applied();
-    expect(lastCalls).toEqual(['up shop: web', 'start shop-plain-1', 'stopServices shop: side', 'up shop: side']);
+    expect(lastCalls).toEqual([
+      'up shop: web',
+      'start shop-plain-1',
+      'exec shop-side-1',
+      'stop shop-side-1',
+      'up shop: side',
+    ]);
     expect(shares('shop-side-1', 'shop-web-1')).toBe(true);
   });
-  it('also uses Compose for a manual stop, start and restart, in dependency order', async () => {
+  it('also runs the hooks for a manual stop, start and restart, in dependency order', async () => {
     await deployed(hooked);
     const act = async (action: 'start' | 'stop' | 'restart'): Promise<readonly string[]> => {
       sim.world.clearCalls();
       await runLifecycleAction(sim.ctx, 'shop', action, new AbortController().signal);
       return sim.world.mutatingCalls().map((call) => `${call.method} ${nameOf(call.target)}`);
     };
-    expect(await act('stop')).toEqual(['stopServices shop: side', 'stopServices shop: web', 'stop shop-plain-1']);
+    expect(await act('stop')).toEqual(['exec shop-side-1', 'stop shop-side-1', 'stop shop-web-1', 'stop shop-plain-1']);
     sim.world.moveTag('windlass-test/busybox:1', 'other');
     expect(await act('start')).toEqual(['start shop-plain-1', 'up shop: web', 'up shop: side']);
     expect(shares('shop-side-1', 'shop-web-1')).toBe(true);
     const ids = sim.world.containersOf('shop').map(({ id }) => id);
     expect(await act('restart')).toEqual([
       'restart shop-plain-1',
-      'stopServices shop: web',
+      'stop shop-web-1',
       'up shop: web',
-      'stopServices shop: side',
+      'exec shop-side-1',
+      'stop shop-side-1',
       'up shop: side',
     ]);
     expect(shares('shop-side-1', 'shop-web-1')).toBe(true);
@@ -316,17 +323,27 @@ describe('one apply', () => {
       await runLifecycleAction(sim.ctx, 'shop', act, new AbortController().signal);
     expect(states()).toEqual(['running', 'running', 'running']);
   });
-  it('scales a service with Compose hooks down through Compose, for both a commit and a manual scale', async () => {
+  it('runs `pre_stop` in a replica that a commit or a manual scale removes', async () => {
+    const stopping = scaled.replace('post_start', 'pre_stop');
+    const listMethods = (): readonly string[] => sim.world.mutatingCalls().map(({ method }) => method);
     const names = (): readonly string[] => sim.world.containersOf('shop').map(({ name }) => name);
-    await deployed(scaled.replace('scale: 1', 'scale: 3'));
-    sim.source.push({ 'stacks/shop/compose.yaml': scaled.replace('scale: 1', 'scale: 2') });
+    await deployed(stopping.replace('scale: 1', 'scale: 3'));
+    sim.source.push({ 'stacks/shop/compose.yaml': stopping.replace('scale: 1', 'scale: 2') });
     await applied();
-    expect([lastCalls, names()]).toEqual([['up shop: web'], ['shop-web-1', 'shop-web-2']]);
+    expect(lastCalls.map((call) => call.split(' ')[0])).toEqual(['exec', 'remove']);
+    expect(names()).toEqual(['shop-web-1', 'shop-web-2']);
     sim.deps.store.putHold('shop', suspended);
     sim.world.clearCalls();
     expect((await sim.run(windlass(sim, ['stack', 'scale', 'shop', 'web=1']))).code).toBe(0);
-    expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['up']);
+    expect(listMethods()).toEqual(['exec', 'remove']);
     expect(names()).toEqual(['shop-web-1']);
+  });
+  it('runs `pre_stop` before Compose recreates a container', async () => {
+    const stopping = scaled.replace('post_start', 'pre_stop');
+    await deployed(stopping);
+    sim.source.push({ 'stacks/shop/compose.yaml': stopping.replace('scale: 1', 'user: "7"') });
+    await applied();
+    expect(lastCalls.map((call) => call.split(' ')[0])).toEqual(['exec', 'up']);
   });
   it('starts the containers that a crashed manual restart had stopped, even in a suspended stack', async () => {
     await deployed(scaled);
