@@ -101,6 +101,9 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   ].find((path) => isStrictlyWithin(path, join(source, inside)));
   if (nested) return useFiles(`its data directory also holds ${nested}, which is mounted elsewhere`);
 
+  const inexact = await server.findInexactValues();
+  if (inexact) return useFiles(inexact);
+
   note?.(`dumping database ${service}`);
   const settings = await writer.put(Buffer.from(JSON.stringify(await server.readSettings())));
   const dump = server.dump();
