@@ -51,7 +51,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['archive'],
   ['backup'],
   ['restore'],
-  ['rehearse'],
+  ['rehearse', 'protection'],
   ['requests'],
   ['published', 'self-backup'],
   ['preview', 'pull-requests'],

@@ -35,6 +35,7 @@ import { Queue, type ReconcileResult } from './queue.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
 import { Scheduler } from './scheduler.ts';
+import { cleanUpDrills } from './schedules/drills.ts';
 import type { ControllerScope } from './scope.ts';
 import { SELF_BACKUP_CHECK_MS, SelfBackupSchedule } from './self-backup-schedule.ts';
 import { SinglePass } from './single-pass.ts';
@@ -83,7 +84,7 @@ export class Controller {
   readonly #nodes: Nodes;
   readonly #deploys: ActiveDeploys;
   readonly #source: SourceReconciler;
-  readonly #scheduler: Scheduler;
+  readonly #schedulers: ReadonlyMap<string, Scheduler>;
   readonly #replication: Replication;
   readonly #disks: DiskWatch;
   readonly #status: StatusPublisher;
@@ -157,7 +158,9 @@ export class Controller {
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
     this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
-    this.#scheduler = new Scheduler(scope, this.#nodes, log, refresh);
+    this.#schedulers = new Map(
+      this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),
+    );
     this.#disks = new DiskWatch(scope);
     this.#status = new StatusPublisher(scope);
   }
@@ -183,7 +186,7 @@ export class Controller {
     const pass = new SinglePass(this.#scope, {
       nodes: this.#nodes,
       source: this.#source,
-      scheduler: this.#scheduler,
+      schedulers: [...this.#schedulers.values()],
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
@@ -233,7 +236,7 @@ export class Controller {
     for (const node of this.#nodes.all) {
       await node.start();
       if (!node.scope.isOnlyNode) continue;
-      await this.#scheduler.drills.cleanUp();
+      await cleanUpDrills(node.scope);
       // The other stacks are reconciled meanwhile.
       void node.recovery.resumeRestores();
     }
@@ -264,7 +267,6 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      this.#scheduler.watch(),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
@@ -274,7 +276,7 @@ export class Controller {
     );
     for (const node of this.#nodes.all) node.watch(this.#options.intervalMs);
     await this.#refresh('start');
-    this.#scheduler.watchJobs();
+    for (const scheduler of this.#schedulers.values()) scheduler.watch();
     const heartbeat = this.#createHeartbeat();
     if (heartbeat) this.#loops.push(heartbeat.watch());
     const { webhooks } = this.#options;
@@ -388,8 +390,7 @@ export class Controller {
     const result = await this.#nodes.reconcile(stack, triggers);
     if (askedAtMs !== null && pendingRetries.get(stack) === askedAtMs) pendingRetries.delete(stack);
     onTiming?.({ kind: 'reconcile', node: getNodeName(stack), durationMs: deps.clock.nowMs() - startedAtMs });
-    const { snapshot } = this.#scope.revision;
-    if (snapshot && this.#nodes.isStackReachable(stack)) await this.#scheduler.backups.runIfDue(snapshot, stack);
+    this.#schedulers.get(getNodeName(stack))?.recordNeeds(stack);
     return result;
   }
 }

@@ -1,68 +1,79 @@
-// Starts all work that stacks schedule: image checks, backups, drills and jobs. core/status/schedule.ts says what is due.
+// Runs the work that a node's stacks schedule: backups, jobs, image checks and drills. They share one loop, and
+// core/status/schedule.ts says what is due.
 
-import type { Log } from '../core/status/log-entry.ts';
-import { BackupSchedule } from './backup-schedule.ts';
-import { DrillSchedule } from './drill-schedule.ts';
-import { runDueImageChecks } from './image-schedule.ts';
-import { JobSchedule } from './job-schedule.ts';
+import { listStacksOnNode } from '../core/spec/fleet-index.ts';
+import { recordBackupNeeds } from '../operations/protection/record-needs.ts';
 import type { NodeController } from './node-controller.ts';
 import type { Nodes } from './nodes.ts';
-import type { ControllerScope } from './scope.ts';
-import { poll } from './watch/poll.ts';
+import { scheduleBackups } from './schedules/backups.ts';
+import { scheduleDrills } from './schedules/drills.ts';
+import { DueLoop, type DueWork } from './schedules/due-loop.ts';
+import { scheduleImageChecks } from './schedules/image-checks.ts';
+import { followJobs, scheduleJobs } from './schedules/jobs.ts';
 
-const CHECK_MS = 30_000;
-/** A job is expected at its minute. */
-const JOB_CHECK_MS = 1_000;
+export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'drills';
+
+const RECORD_MS = 60_000;
 
 export class Scheduler {
-  readonly backups: BackupSchedule;
-  readonly drills: DrillSchedule;
-  readonly jobs: ReadonlyMap<NodeController, JobSchedule>;
-  readonly #scope: ControllerScope;
+  readonly node: NodeController;
+  readonly #loop: DueLoop;
+  /** In the order in which they start. */
+  readonly #kinds: Readonly<Record<WorkKind, DueWork>>;
+  #recordedMark = '';
 
-  constructor(scope: ControllerScope, nodes: Nodes, log: Log, refresh: (trigger: string) => void) {
-    const { ctx, queue, reporter, revision } = scope;
-    const shared = { ctx, log, emit: reporter.emit.bind(reporter), signal: AbortSignal.any([scope.stop, scope.abort]) };
-    const isStackReachable = (stack: string): boolean => nodes.isStackReachable(stack);
-    const offerTurn = async (stack: string) =>
-      revision.snapshot !== null && this.backups.takeTurn(revision.snapshot, stack);
-    this.#scope = scope;
-    this.backups = new BackupSchedule({ ...shared, isStackReachable, hint: (stack) => queue.hint(stack, 'backup') });
-    this.drills = new DrillSchedule({ ...shared, isReachable: (node) => nodes.isReachable(node) });
-    this.jobs = new Map(
-      nodes.all.map((node) => [node, new JobSchedule(node, { isStackReachable, offerTurn, refresh })]),
-    );
-  }
-
-  /** Each kind of work has its own loop on each node, so that none waits for a slow one. Resolves at shutdown. */
-  watch(): Promise<void> {
-    const { deps, revision, stop } = this.#scope;
-    for (const node of this.jobs.keys()) {
-      const { scope } = node;
-      void node.track(poll(deps.clock, CHECK_MS, scope.stop, () => runDueImageChecks(scope)));
-      void node.track(
-        poll(deps.clock, CHECK_MS, scope.stop, () => this.drills.runDue(revision.snapshot, [scope.node])),
-      );
-    }
-    return poll(deps.clock, CHECK_MS, stop, () => this.backups.queueDue(revision.snapshot));
+  constructor(node: NodeController, nodes: Nodes, refresh: (trigger: string) => void) {
+    const { scope } = node;
+    const isAvailable = (stack: string): boolean => nodes.isStackReachable(stack) && !nodes.isRecovering(stack);
+    this.node = node;
+    this.#loop = new DueLoop(scope);
+    this.#kinds = {
+      runningJobs: followJobs(node, { isAvailable, refresh }),
+      backups: scheduleBackups(scope, isAvailable),
+      jobs: scheduleJobs(node, { isAvailable, refresh }),
+      imageChecks: scheduleImageChecks(scope),
+      drills: scheduleDrills(scope),
+    };
   }
 
   /** Call this after the first resync, so that the work which a downtime has left goes before the missed slots. */
-  watchJobs(): void {
-    for (const [node, jobs] of this.jobs) void node.track(runJobsUntilStopped(node, jobs));
+  watch(): void {
+    void this.node.track(this.#loop.watch(Object.values(this.#kinds), () => this.#recordAllNeeds()));
   }
-}
 
-async function runJobsUntilStopped({ scope }: NodeController, jobs: JobSchedule): Promise<void> {
-  const { deps, reporter, stop } = scope;
-  while (!stop.aborted)
+  /** For a single pass: starts what is due now, and does not wait for the last runs to end. */
+  startOnce(kind: WorkKind): Promise<void> {
+    return this.#loop.startOnce(this.#kinds[kind]);
+  }
+
+  async runOnce(kind: WorkKind): Promise<void> {
+    this.#recordAllNeeds();
+    await this.startOnce(kind);
+    await this.idle(kind);
+  }
+
+  async idle(...kinds: readonly WorkKind[]): Promise<void> {
+    await Promise.all(kinds.map((kind) => this.#loop.idle(this.#kinds[kind])));
+  }
+
+  /** Stores what the accepted commit says about the stack's backups. Never throws. */
+  recordNeeds(name: string): void {
+    const { deps, revision, reporter } = this.node.scope;
+    const stack = revision.snapshot?.fleet.stacks.get(name);
     try {
-      await deps.clock.sleep(JOB_CHECK_MS, stop, true);
-      jobs.followRunning();
-      await jobs.startDue();
+      if (stack) recordBackupNeeds(deps, stack);
     } catch (error) {
-      reporter.logInternalError('scheduling jobs', error);
-      await deps.clock.sleep(CHECK_MS, stop, true).catch(() => {});
+      reporter.logInternalError(`recording the backup settings of ${name}`, error);
     }
-  await jobs.idle();
+  }
+
+  /** No reconcile follows a commit that changes only backup settings, or a change of mounts that a resync finds. */
+  #recordAllNeeds(): void {
+    const { deps, revision, node } = this.node.scope;
+    const { snapshot } = revision;
+    const mark = `${revision.commit} ${Math.floor(deps.clock.nowMs() / RECORD_MS)}`;
+    if (!snapshot || mark === this.#recordedMark) return;
+    this.#recordedMark = mark;
+    for (const { name } of listStacksOnNode(snapshot.fleet, node)) this.recordNeeds(name);
+  }
 }

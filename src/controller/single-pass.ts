@@ -4,9 +4,7 @@ import { waitAtMost } from '../core/async/race.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
-import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLocked } from '../state/leases.ts';
-import { runDueImageChecks } from './image-schedule.ts';
 import type { NodeController } from './node-controller.ts';
 import type { Nodes } from './nodes.ts';
 import type { Replication } from './replication.ts';
@@ -17,7 +15,7 @@ import type { SourceReconciler } from './source-reconciler.ts';
 export interface SinglePassParts {
   readonly nodes: Nodes;
   readonly source: SourceReconciler;
-  readonly scheduler: Scheduler;
+  readonly schedulers: readonly Scheduler[];
   readonly replication: Replication;
 }
 
@@ -55,36 +53,34 @@ export class SinglePass {
 
   async #runDueWork(): Promise<void> {
     const { deps } = this.#scope;
-    const { nodes, source, scheduler, replication } = this.#parts;
-    const { backups, drills } = scheduler;
+    const { nodes, source, replication } = this.#parts;
     await this.#waitForJobs();
     await this.#waitForStartingStacks();
-    await this.#runOnNodes(({ scope }) => runDueImageChecks(scope));
+    await this.#runOnNodes((scheduler) => scheduler.runOnce('imageChecks'));
     // A request waits while its stack is being deployed, and runs only directly after a fetch.
     if (deps.trust?.anchor) await this.#runStep(() => source.refresh(TRIGGER));
     // No engine events are watched, so this finds the effects of one stack's deploy on the others.
     await this.#runStep(() => nodes.resync(TRIGGER));
     await this.#waitForStartingStacks();
-    await this.#runOnNodes(async ({ scope, monitor }, snapshot) => {
-      for (const name of [...snapshot.fleet.layers.flat(), ...snapshot.fleet.broken.keys()].filter(scope.owns))
-        if (monitor.isReachable) await this.#runStep(() => backups.runIfDue(snapshot, name));
-    });
-    await this.#runOnNodes(async (node) => scheduler.jobs.get(node)?.startDue());
+    await this.#runOnNodes((scheduler) => scheduler.runOnce('backups'));
+    await this.#runOnNodes((scheduler) => scheduler.startOnce('jobs'));
     await this.#waitForJobs();
     await this.#runStep(() => replication.runDue());
-    await this.#runOnNodes(({ scope }, snapshot) => drills.runDue(snapshot, [scope.node]));
-    await this.#runOnNodes((node) => node.collectGarbage());
+    await this.#runOnNodes((scheduler) => scheduler.runOnce('drills'));
+    await this.#runOnNodes(({ node }) => node.collectGarbage());
   }
 
   /** No other pass can start meanwhile, so this one goes on healing and deploying fixes. */
   async #waitForJobs(): Promise<void> {
-    const { nodes, source, scheduler } = this.#parts;
+    const { nodes, source, schedulers } = this.#parts;
     const follow = async (): Promise<void> => {
-      for (const jobs of scheduler.jobs.values()) jobs.followRunning();
+      for (const scheduler of schedulers) await scheduler.startOnce('runningJobs');
     };
     await follow();
     const ended = Promise.all(
-      [...scheduler.jobs].map(([node, jobs]) => node.waitWhileReachable(node.track(jobs.idle()))),
+      schedulers.map((scheduler) =>
+        scheduler.node.waitWhileReachable(scheduler.node.track(scheduler.idle('runningJobs', 'jobs'))),
+      ),
     );
     while (!(await waitAtMost(this.#scope.deps.clock, RECONCILE_BESIDE_JOBS_MS, ended))) {
       await this.#runStep(() => source.refresh(TRIGGER));
@@ -104,12 +100,11 @@ export class SinglePass {
     await this.#drain();
   }
 
-  async #runOnNodes(step: (node: NodeController, snapshot: FleetSnapshot) => Promise<void>): Promise<void> {
-    const { snapshot } = this.#scope.revision;
-    if (!snapshot) return;
+  async #runOnNodes(step: (scheduler: Scheduler) => Promise<void>): Promise<void> {
+    if (!this.#scope.revision.snapshot) return;
     await this.#runStep(async () => {
-      const reachable = this.#listReachable();
-      await Promise.all(reachable.map((node) => node.waitWhileReachable(node.track(step(node, snapshot)))));
+      const reachable = this.#parts.schedulers.filter(({ node }) => node.monitor.isReachable);
+      await Promise.all(reachable.map((each) => each.node.waitWhileReachable(each.node.track(step(each)))));
     });
   }
 

@@ -151,6 +151,30 @@ describe('a schedule', () => {
     expect(history()[3].startedAtMs).toBeGreaterThanOrEqual(history()[1].endedAtMs);
   });
 
+  it('keeps a frequent job running while a deploy waits for a long one', async () => {
+    const declared = { work: job('sleep 200', { schedule: '1 * * * *' }) };
+    const say = { 'shop/say.job.yaml': minutely('sleep 5') };
+    const countRuns = () => history().filter(({ job }) => job === 'say').length;
+    await fleet.pass(60 * MINUTE - (fleet.sim.clock.nowMs() % (60 * MINUTE)));
+    await fleet.deploy({ ...shop(declared), ...say });
+    await untilMidMinute(1);
+    await fleet.fail({ ...shop({ ...declared, version: 2 }), ...say }, 'WaitingForJob');
+    const before = countRuns();
+    await fleet.pass(2 * MINUTE);
+    expect(countRuns()).toBe(before + 2);
+    await fleet.until(() => fleet.container('web')?.spec.image === 'windlass-test/web:2', MINUTE);
+  });
+
+  it('lets a deploy through although its jobs always overlap', async () => {
+    const declared = { work: minutely('sleep 100') };
+    const say = { 'shop/say.job.yaml': minutely('sleep 70') };
+    await fleet.deploy({ ...shop(declared), ...say });
+    await untilMidMinute(3);
+    await fleet.fail({ ...shop({ ...declared, version: 2 }), ...say }, 'WaitingForJob');
+    await fleet.until(() => fleet.container('web')?.spec.image === 'windlass-test/web:2', 3 * MINUTE);
+    expect(outcomes()).not.toContain('job cancelled');
+  });
+
   it.each([
     ['heal', 'windlass-test/web:1'],
     ['warn', 'windlass-test/web:2'],

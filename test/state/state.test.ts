@@ -51,6 +51,7 @@ const KEYS = {
     jobWaiters: 'job-waiter/',
     backupSchedules: 'backup-schedule/',
     backupFailures: 'backup-failing/',
+    backupNeeds: 'backup-needs/',
     lastBackups: 'last-backup/',
     dumpProofs: 'dump-proofs/',
     reusablePayloads: 'reusable-payloads/',

@@ -116,11 +116,40 @@ export function isDue(schedule: Schedule, lastMs: number, nowMs: number): boolea
   return next !== null && next <= nowMs;
 }
 
+export interface ScheduleProgress {
+  /** The slots up to this time are used up: the last run, or else when the schedule was first seen. */
+  readonly lastMs: number;
+  /** How long the last run took. */
+  readonly durationMs: number;
+  /** After a failure, the earliest time of the next attempt. */
+  readonly retryAtMs?: number;
+  /** A slot up to this time can still be due, but it was not missed: it was tried, or the work was not possible yet. */
+  readonly triedAtMs?: number;
+  /** Whether the due run has begun, or waits for work that is expected to come first. */
+  readonly isUnderWay: () => boolean;
+}
+
+export interface ScheduleVerdict {
+  readonly isDue: boolean;
+  /** The scheduled time that was missed, or null. */
+  readonly overdueSinceMs: number | null;
+}
+
+/** The one rule that says whether a backup, a drill or a job is due, and whether it is overdue. */
+export function judgeSchedule(schedule: Schedule, nowMs: number, progress: ScheduleProgress): ScheduleVerdict {
+  const { lastMs, durationMs, retryAtMs = 0, triedAtMs = 0, isUnderWay } = progress;
+  const missedMs = findMissedRun(schedule, Math.max(lastMs, triedAtMs), durationMs, nowMs);
+  return {
+    isDue: isDue(schedule, lastMs, nowMs) && retryAtMs <= nowMs,
+    overdueSinceMs: missedMs === null || isUnderWay() ? null : missedMs,
+  };
+}
+
 /**
  * Returns the scheduled time that is overdue, or null. The grace period ends at the following scheduled time or after an
  * hour, plus the time that a run takes.
  */
-export function findMissedRun(schedule: Schedule, lastMs: number, durationMs: number, nowMs: number): number | null {
+function findMissedRun(schedule: Schedule, lastMs: number, durationMs: number, nowMs: number): number | null {
   const dueMs = nextRunMs(schedule, lastMs);
   if (dueMs === null) return null;
   const graceEndMs = Math.min(nextRunMs(schedule, dueMs) ?? Number.POSITIVE_INFINITY, dueMs + MAX_GRACE_MS);

@@ -1,14 +1,15 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 
 import { type Fault, ignoreFault } from '../../core/fault.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import {
   describeSchedule,
-  findMissedRun,
-  isDue,
   isSameSchedule,
+  judgeSchedule,
   type Schedule,
   type ScheduleStatus,
+  type ScheduleVerdict,
 } from '../../core/status/schedule.ts';
 import { findInInventory, isInInventory } from '../../state/inventory.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
@@ -16,6 +17,7 @@ import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../stat
 import { getBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findBackupSubject } from './backup-subject.ts';
@@ -29,6 +31,9 @@ export interface BackupStatus extends ScheduleStatus {
   readonly failing: FailingBackup | null;
 }
 
+export const getDeclaredSchedule = (_deps: Dependencies, stack: LoadedStack): Schedule | null =>
+  getBackupSettings(stack).schedule ?? null;
+
 /**
  * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
  * moved one that git still declares on its old node.
@@ -36,8 +41,8 @@ export interface BackupStatus extends ScheduleStatus {
 async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<Schedule | null> {
   const declared = snapshot.fleet.stacks.get(name);
   if (declared) {
-    const { schedule } = getBackupSettings(declared);
-    if (schedule === undefined || !isInInventory(ctx.deps, name)) return null;
+    const schedule = getDeclaredSchedule(ctx.deps, declared);
+    if (schedule === null || !isInInventory(ctx.deps, name)) return null;
     // A schedule that is recorded stays, so that an outage of the node does not restart it.
     const isRecorded = ctx.deps.state.stack.backupSchedules.get(name) !== null;
     return isRecorded || (await findBackupSubject(ctx, name).catch(ignoreFault)) ? schedule : null;
@@ -47,31 +52,51 @@ async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, n
   if (!applied) return null;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);
-  return (deployed && getBackupSettings(deployed).schedule) ?? null;
+  return deployed ? getDeclaredSchedule(ctx.deps, deployed) : null;
 }
 
-/** A stack's first backup is due at the first scheduled time after the controller recorded its schedule. */
+/** Stores the schedule, or its end if it is null. It writes nothing if the schedule is unchanged. */
+export function recordBackupSchedule({ state, clock }: Dependencies, name: string, schedule: Schedule | null): void {
+  const { backupSchedules, backupFailures } = state.stack;
+  const stored = backupSchedules.get(name);
+  if (schedule !== null && !(stored && isSameSchedule(stored.schedule, schedule)))
+    backupSchedules.put(name, { ...stored, schedule, sinceMs: stored?.sinceMs ?? clock.nowMs() });
+  if (schedule !== null || !stored) return;
+  backupSchedules.delete(name);
+  backupFailures.delete(name);
+}
+
+/** A stack's first backup is due at the first scheduled time after its schedule was recorded. */
+function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSchedule): ScheduleVerdict {
+  const { state, store, clock } = deps;
+  const last = state.stack.lastBackups.get(name);
+  return judgeSchedule(stored.schedule, clock.nowMs(), {
+    lastMs: Math.max(last?.atMs ?? stored.sinceMs, stored.skipsUntilMs ?? 0),
+    durationMs: last?.durationMs ?? 0,
+    retryAtMs: state.stack.backupFailures.get(name)?.nextMs ?? 0,
+    // A backup holds the lease exclusively, and the first one may take hours.
+    isUnderWay: () =>
+      isLockedExclusively(deps, name) &&
+      store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'backup'),
+  });
+}
+
+/** Also records the stack's schedule and retention. */
 export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<boolean> {
   const { deps } = ctx;
-  const { state, clock } = deps;
   const schedule = await resolveSchedule(ctx, snapshot, name);
   const declared = snapshot.fleet.stacks.get(name);
   if (declared && schedule !== null) recordRetention(deps, name, getBackupSettings(declared), snapshot.revision.commit);
-  let stored = deps.state.stack.backupSchedules.get(name);
-  if (schedule === null) {
-    if (stored) {
-      state.stack.backupSchedules.delete(name);
-      state.stack.backupFailures.delete(name);
-    }
-    return false;
-  }
-  const nowMs = clock.nowMs();
-  if (!stored || !isSameSchedule(stored.schedule, schedule)) {
-    stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs };
-    state.stack.backupSchedules.put(name, stored);
-  }
-  const sinceMs = deps.state.stack.lastBackups.get(name)?.atMs ?? stored.sinceMs;
-  return isDue(schedule, sinceMs, nowMs) && (deps.state.stack.backupFailures.get(name)?.nextMs ?? 0) <= nowMs;
+  recordBackupSchedule(deps, name, schedule);
+  const stored = deps.state.stack.backupSchedules.get(name);
+  return stored !== null && judgeBackups(deps, name, stored).isDue;
+}
+
+/** The next backup is the one of the next scheduled time. */
+export function skipDueBackup({ state, clock }: Dependencies, name: string): void {
+  const { backupSchedules } = state.stack;
+  const stored = backupSchedules.get(name);
+  if (stored) backupSchedules.put(name, { ...stored, skipsUntilMs: clock.nowMs() });
 }
 
 /** Returns true if the failure should be reported: it is the first one, or its error code has changed. */
@@ -95,11 +120,11 @@ export const clearBackupFailures = ({ deps: { state } }: OperationContext, name:
   state.stack.backupFailures.delete(name);
 
 /**
- * Reads only the stored state. It contacts neither git nor the archive store. `declared` applies if no controller has
- * recorded a schedule.
+ * Reads only the stored state. It contacts neither git nor the archive store. `declared` applies if no schedule has
+ * been recorded.
  */
 export function getBackupStatus(
-  { deps }: OperationContext,
+  { deps }: Pick<OperationContext, 'deps'>,
   name: string,
   declared?: StoredBackupSchedule,
 ): BackupStatus | null {
@@ -107,14 +132,7 @@ export function getBackupStatus(
   const failing = deps.state.stack.backupFailures.get(name);
   const stored = deps.state.stack.backupSchedules.get(name) ?? declared;
   if (last === null && failing === null && !stored) return null;
-  const missedMs = stored
-    ? findMissedRun(stored.schedule, last?.atMs ?? stored.sinceMs, last?.durationMs ?? 0, deps.clock.nowMs())
-    : null;
-  // A backup holds the lease exclusively, and the first one may take hours.
-  const isRunning = () =>
-    isLockedExclusively(deps, name) &&
-    deps.store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'backup');
-  const overdueSinceMs = missedMs === null || isRunning() ? null : missedMs;
+  const overdueSinceMs = stored ? judgeBackups(deps, name, stored).overdueSinceMs : null;
   const lastState = last === null ? 'pending' : last.partial ? 'partial' : 'ok';
   return {
     state: failing ? 'failing' : overdueSinceMs === null ? lastState : 'overdue',

@@ -1,7 +1,7 @@
 // Decides when a job is due or paused, and reports its status from the stored state.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied, AppliedJob } from '../../core/state/applied.ts';
-import { describeSchedule, findMissedRun, isDue, type ScheduleStatus } from '../../core/status/schedule.ts';
+import { describeSchedule, judgeSchedule, type ScheduleStatus } from '../../core/status/schedule.ts';
 import { isLocked } from '../../state/leases.ts';
 import { type FinishedJob, type JobPause, type JobRecord, toJobId } from '../../state/records/job.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -54,9 +54,12 @@ export function getJobStatus(
   const lastMs = Math.max(0, ...[sinceMs, slotMs, pause?.skipsUntilMs ?? 0].filter((ms) => ms < nowMs + MAX_AHEAD_MS));
   const active = pausedBy === null ? schedule : undefined;
   // A slot waits for the previous run, and for a deploy or backup.
-  const isWaiting = (running && nowMs < running.deadlineMs && isLocked(deps, id)) || isLocked(deps, applied.stack);
+  const isUnderWay = (): boolean =>
+    (running && nowMs < running.deadlineMs && isLocked(deps, id)) || isLocked(deps, applied.stack);
   const durationMs = last ? last.endedAtMs - last.startedAtMs : 0;
-  const overdueSinceMs = active && !isWaiting ? findMissedRun(active, lastMs, durationMs, nowMs) : null;
+  const { isDue, overdueSinceMs } = active
+    ? judgeSchedule(active, nowMs, { lastMs, durationMs, isUnderWay })
+    : { isDue: false, overdueSinceMs: null };
   const result = failing ? 'failing' : succeededAtMs === null ? 'pending' : 'ok';
   return {
     name,
@@ -64,7 +67,7 @@ export function getJobStatus(
     state: pausedBy ? 'paused' : overdueSinceMs === null ? result : 'overdue',
     ...describeSchedule(schedule, nowMs),
     ...(pausedBy && { nextMs: null }),
-    isDue: active !== undefined && isDue(active, lastMs, nowMs),
+    isDue,
     running: running ? { trigger: running.run.trigger, startedAtMs: running.run.startedAtMs } : null,
     ...{ pausedBy, overdueSinceMs, last, failing, succeededAtMs },
   };

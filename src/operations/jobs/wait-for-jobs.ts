@@ -6,11 +6,10 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { BLOCKING_STATES, listRunningJobs } from '../guards/blocking-states.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
+import { endTurn, reserveTurn } from './job-turns.ts';
 import { isFollowed, resumeJob } from './run-job.ts';
 
 const POLL_MS = 1_000;
-/** How long a waiter has to take the stack. Its turn expires, because it may have been killed or withdrawn. */
-const TURN_MS = { command: 10_000, request: 5 * 60_000 } as const;
 
 /** Heals, rollbacks and the deploys of a failing stack do not wait. */
 export const overtakesJobs = ({ store }: Dependencies, evaluated: EvaluatedStack): boolean =>
@@ -37,13 +36,6 @@ export function stopCorrectedJobs(
   }
 }
 
-function reserveTurn({ state, clock }: Dependencies, stack: string, waiter: keyof typeof TURN_MS): void {
-  state.stack.jobWaiters.put(`${stack}/${waiter}`, clock.nowMs() + TURN_MS[waiter]);
-}
-
-export const isTurnReserved = ({ state, clock }: Dependencies, stack: string): boolean =>
-  state.stack.jobWaiters.list(`${stack}/`).some((untilMs) => untilMs > clock.nowMs());
-
 /**
  * Waits until none of the stacks runs a job, and returns a function that lets their slots start again. It follows the jobs
  * of a process that has exited, because no controller may be running.
@@ -54,15 +46,14 @@ export async function waitForJobs(
   { signal, note }: { readonly signal: AbortSignal; readonly note?: ((line: string) => void) | undefined },
 ): Promise<() => void> {
   const { deps } = ctx;
-  const scheduled = stacks.filter((stack) => deps.store.applied(stack)?.jobs?.some(({ schedule }) => schedule));
-  const endTurn = (): void => {
-    for (const stack of scheduled) deps.state.stack.jobWaiters.delete(`${stack}/command`);
+  const endTurns = (): void => {
+    for (const stack of stacks) endTurn(deps, stack, 'command');
   };
   const announced = new Set<string>();
   for (;;) {
-    for (const stack of scheduled) reserveTurn(deps, stack, 'command');
+    for (const stack of stacks) reserveTurn(deps, stack, 'command');
     const running = listRunningJobs(deps).find(({ run }) => stacks.includes(run.stack));
-    if (!running) return endTurn;
+    if (!running) return endTurns;
     const { id, stack, job } = running.run;
     if (!announced.has(id)) note?.(`waiting for job ${job} of ${stack}`);
     announced.add(id);
@@ -75,14 +66,7 @@ export async function waitForJobs(
 export function findJobBeforeRequest(deps: Dependencies, stacks: readonly string[]): string | null {
   const [reason = null] = stacks.flatMap((stack) => BLOCKING_STATES.job(deps, { stack })?.reason ?? []);
   for (const stack of stacks)
-    if (reason === null) deps.state.stack.jobWaiters.delete(`${stack}/request`);
+    if (reason === null) endTurn(deps, stack, 'request');
     else reserveTurn(deps, stack, 'request');
   return reason;
-}
-
-/** Returns whether a request has waited since `sinceMs`. Its turn is renewed, because only a fetch tries it again. */
-export function renewRequestTurn(deps: Dependencies, stack: string, sinceMs: number): boolean {
-  const hasWaited = (deps.state.stack.jobWaiters.get(`${stack}/request`) ?? 0) - TURN_MS.request >= sinceMs;
-  if (hasWaited) reserveTurn(deps, stack, 'request');
-  return hasWaited;
 }

@@ -49,11 +49,25 @@ export interface FailingBackup {
   readonly message: string;
 }
 
-/** The schedule that a controller last read from git. */
+/** The schedule that was last read from git. */
 export interface StoredBackupSchedule {
   readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
+  /** An operator has cancelled a backup at this time, which used up the earlier slots. */
+  readonly skipsUntilMs?: number;
+}
+
+/** What the backup settings in git mean for the deployed version of a stack. Mounts are named as "/data of web". */
+export interface BackupNeeds {
+  /** The stack has `backup.schedule: never`. */
+  readonly isOptedOut: boolean;
+  /** Whether it can write data that its settings do not exclude, or its settings name data. */
+  readonly hasData: boolean;
+  /** The mounts of host folders and external volumes that the stack's settings neither list nor exclude. */
+  readonly unlisted: readonly string[];
+  /** The mounts of listed host folders that `archives.hostRoots` does not allow, unless a symlink leads there. */
+  readonly unallowed: readonly string[];
 }
 
 export interface GroupBackupProgress {

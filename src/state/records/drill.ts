@@ -30,7 +30,7 @@ export interface LastDrill {
   readonly durationMs: number;
 }
 
-/** The schedule that a controller last read from git. */
+/** The schedule that was last read from git. */
 export interface StoredDrillSchedule {
   readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
@@ -38,4 +38,8 @@ export interface StoredDrillSchedule {
   readonly failures: number;
   /** The earliest time of the next retry. */
   readonly nextMs: number;
+  /** The time of the first backup that was seen. No drill was possible before it. */
+  readonly backedUpAtMs?: number;
+  /** An operator has cancelled a drill at this time, which used up the earlier slots. */
+  readonly skipsUntilMs?: number;
 }

@@ -16,7 +16,13 @@ import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { StorageRecord } from '../../core/storage/record.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
-import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule } from '../records/backup.ts';
+import type {
+  BackupNeeds,
+  FailingBackup,
+  LastBackup,
+  ReusablePayload,
+  StoredBackupSchedule,
+} from '../records/backup.ts';
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DumpProofs } from '../records/dump-proof.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
@@ -117,11 +123,12 @@ export function defineStackScope(store: StateStore) {
     jobPauses: define<JobPause>('job-pause/', { isNested: true, clearOn: 'always' }),
     /** The ID of the run that a commit has corrected, and that the process which follows it must stop. */
     jobStops: define<string>('job-stop/', { isNested: true, clearOn: 'always' }),
-    /** Until when waiting work goes before the next slot. The ID is `STACK/command` or `STACK/request`. */
+    /** Until when waiting work goes before the next slot. The ID is `STACK/command`, `STACK/backup` or `STACK/request`. */
     jobWaiters: define<number>('job-waiter/', { isNested: true, clearOn: 'always' }),
 
     backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),
     backupFailures: define<FailingBackup>('backup-failing/'),
+    backupNeeds: define<BackupNeeds>('backup-needs/', { clearOn: 'always' }),
     lastBackups: define<LastBackup>('last-backup/'),
     /** The ID is `STACK/SERVICE`. It survives an uninstall, because the archives do. */
     dumpProofs: define<DumpProofs>('dump-proofs/', { isNested: true, clearOn: ['purge', 'drill-end'] }),

@@ -1,6 +1,6 @@
 // Tests on the simulator that drills never affect live stacks and leave nothing behind.
 import { describe, expect, it, vi } from 'vitest';
-import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
+import { scheduleDrills } from '../../../src/controller/schedules/drills.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
@@ -8,6 +8,7 @@ import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
+import { createScheduleScope, runDueWork } from '../../controller/due-work.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';
 import { captureState, deployShop, FILES, JOB, run } from './drill-fixture.ts';
 
@@ -158,14 +159,9 @@ describe('a schedule of drills', () => {
   it('runs when due, retries failures and waits for the first backup', async () => {
     const { world } = await deployShop();
     const log: string[] = [];
-    const schedule = new DrillSchedule({
-      ctx: world.ctx,
-      emit: () => {},
-      log: (entry) => void log.push(formatLogEntry(entry)),
-      signal: never,
-    });
     const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
-    const tick = () => world.sim.run(schedule.runDue(snapshot));
+    const scope = createScheduleScope(world.ctx, snapshot, { log: (entry) => void log.push(formatLogEntry(entry)) });
+    const tick = () => world.sim.run(runDueWork(scope, scheduleDrills(scope)));
     const drills = () =>
       world.sim.deps.store.runs({ stack: 'api', limit: 50 }).filter((record) => record.operation === 'drill').length;
     const day = 86_400_000;

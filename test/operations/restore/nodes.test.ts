@@ -1,7 +1,7 @@
 // Tests on the simulator that backups, restores, drills and purges touch only the node of their stack.
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { BackupSchedule } from '../../../src/controller/backup-schedule.ts';
-import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
+import { scheduleBackups } from '../../../src/controller/schedules/backups.ts';
+import { scheduleDrills } from '../../../src/controller/schedules/drills.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Purge } from '../../../src/core/spec/kinds/request.ts';
 import { LABELS } from '../../../src/core/state/labels.ts';
@@ -18,6 +18,7 @@ import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { createScheduleScope, runDueWork } from '../../controller/due-work.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -230,25 +231,14 @@ describe('apps that fleet.yaml places on a node', () => {
 it('skips only the scheduled backups and drills of an unreachable node', async () => {
   await deployFleet();
   const reachable = new Set(['local']);
-  const due: string[] = [];
-  const options = {
-    ctx: world.ctx,
-    emit() {},
-    log() {},
-    signal: never,
-    isReachable: (node: string) => reachable.has(node),
-  };
-  const backups = new BackupSchedule({
-    ...options,
-    isStackReachable: (stack) => reachable.has(getNodeName(stack)),
-    hint: (stack) => void due.push(stack),
-  });
-  const drills = new DrillSchedule(options);
   const snapshot = await readSnapshot();
   const runSchedules = async () => {
-    await backups.queueDue(snapshot);
-    for (const stack of due.splice(0)) await world.sim.run(backups.runIfDue(snapshot, stack));
-    await world.sim.run(drills.runDue(snapshot));
+    for (const node of ['local', 'attic']) {
+      const isReachable = () => reachable.has(node);
+      const scope = createScheduleScope(world.ctx.forNode(node), snapshot, { isReachable });
+      await world.sim.run(runDueWork(scope, scheduleBackups(scope, isReachable)));
+      await world.sim.run(runDueWork(scope, scheduleDrills(scope)));
+    }
     const { lastBackups, lastPassedDrills } = world.ctx.deps.state.stack;
     return [lastBackups, lastPassedDrills].map((records) => [...records.entries().keys()].sort());
   };

@@ -1,41 +1,73 @@
 // Decides when a stack's scheduled drill is due, and reports its drill status from the stored state.
 import type { Fault } from '../../../core/fault.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
-import { describeSchedule, isDue, isSameSchedule, type ScheduleStatus } from '../../../core/status/schedule.ts';
+import {
+  describeSchedule,
+  isSameSchedule,
+  judgeSchedule,
+  type ScheduleStatus,
+  type ScheduleVerdict,
+} from '../../../core/status/schedule.ts';
+import { isLocked } from '../../../state/leases.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { getBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { toDrillLease } from './drill-lease.ts';
 
 export interface DrillStatus extends ScheduleStatus {
   readonly last: LastDrill | null;
   /** The archive and time of the last successful drill. */
   readonly verified: { readonly archive: string; readonly atMs: number } | null;
+  /** The scheduled time that was missed. Absent unless a drill is overdue. */
+  readonly overdueSinceMs?: number;
 }
 
-/**
- * The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists.
- */
+/** Stores the schedule that git has for the stack, and writes nothing if that is unchanged. */
+export function recordDrillSchedule({ state, clock }: Dependencies, declared: LoadedStack): void {
+  const { drillSchedules, lastBackups } = state.stack;
+  const { name } = declared;
+  const schedule = getBackupSettings(declared).drill?.schedule;
+  const stored = drillSchedules.get(name);
+  if (schedule === undefined) return void (stored && drillSchedules.delete(name));
+  const backedUpAtMs = stored?.backedUpAtMs ?? lastBackups.get(name)?.atMs;
+  const isKnown = stored !== null && isSameSchedule(stored.schedule, schedule);
+  if (isKnown && backedUpAtMs === stored.backedUpAtMs) return;
+  drillSchedules.put(name, {
+    ...(isKnown ? stored : { schedule, sinceMs: stored?.sinceMs ?? clock.nowMs(), failures: 0, nextMs: 0 }),
+    ...(backedUpAtMs !== undefined && { backedUpAtMs }),
+  });
+}
+
+/** The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists. */
+function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
+  const { state, store, clock } = deps;
+  const stored = state.stack.drillSchedules.get(name);
+  const lastBackup = stored && state.stack.lastBackups.get(name);
+  if (!stored || !lastBackup) return null;
+  const last = state.stack.lastDrills.get(name);
+  // A scheduled drill that has failed leaves its slot open for the retry.
+  const usedAtMs = last?.outcome === 'failed' && stored.failures > 0 ? 0 : (last?.atMs ?? 0);
+  return judgeSchedule(stored.schedule, clock.nowMs(), {
+    lastMs: Math.max(usedAtMs, stored.sinceMs, stored.skipsUntilMs ?? 0),
+    durationMs: last?.durationMs ?? 0,
+    retryAtMs: stored.nextMs,
+    triedAtMs: Math.max(last?.atMs ?? 0, stored.backedUpAtMs ?? lastBackup.atMs),
+    isUnderWay: () =>
+      isLocked(deps, toDrillLease(getNodeName(name))) &&
+      store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'drill'),
+  });
+}
+
 export function isDrillDue({ deps }: OperationContext, snapshot: FleetSnapshot, name: string): boolean {
-  const { state, clock } = deps;
   const declared = snapshot.fleet.stacks.get(name);
   // Unlike a backup, a drill can wait until an invalid stack has been fixed.
   if (!declared) return false;
-  const schedule = getBackupSettings(declared).drill?.schedule;
-  let stored = deps.state.stack.drillSchedules.get(name);
-  if (schedule === undefined) {
-    if (stored) state.stack.drillSchedules.delete(name);
-    return false;
-  }
-  const nowMs = clock.nowMs();
-  if (!stored || !isSameSchedule(stored.schedule, schedule)) {
-    stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs, failures: 0, nextMs: 0 };
-    state.stack.drillSchedules.put(name, stored);
-  }
-  if (state.stack.lastBackups.get(name) === null) return false;
-  const last = state.stack.lastDrills.get(name);
-  const sinceMs = last?.outcome === 'verified' ? last.atMs : stored.failures > 0 ? 0 : (last?.atMs ?? stored.sinceMs);
-  return isDue(schedule, Math.max(sinceMs, stored.sinceMs), nowMs) && stored.nextMs <= nowMs;
+  recordDrillSchedule(deps, declared);
+  return judgeDrills(deps, name)?.isDue === true;
 }
 
 export function updateDrillBackoff({ deps }: OperationContext, name: string, fault: Fault | null): void {
@@ -47,12 +79,24 @@ export function updateDrillBackoff({ deps }: OperationContext, name: string, fau
   state.stack.drillSchedules.put(name, { ...stored, failures, nextMs });
 }
 
+/** The next drill is the one of the next scheduled time. */
+export function skipDueDrill({ state, clock }: Dependencies, name: string): void {
+  const stored = state.stack.drillSchedules.get(name);
+  if (stored) state.stack.drillSchedules.put(name, { ...stored, skipsUntilMs: clock.nowMs() });
+}
+
 /** Returns null if the stack has neither a drill schedule nor a past drill. */
-export function getDrillStatus({ deps }: OperationContext, name: string): DrillStatus | null {
+export function getDrillStatus({ deps }: Pick<OperationContext, 'deps'>, name: string): DrillStatus | null {
   const { state, clock } = deps;
   const last = state.stack.lastDrills.get(name);
   const schedule = deps.state.stack.drillSchedules.get(name)?.schedule;
   if (last === null && schedule === undefined) return null;
   const verified = state.stack.lastPassedDrills.get(name);
-  return { ...describeSchedule(schedule, clock.nowMs()), last, verified };
+  const overdueSinceMs = judgeDrills(deps, name)?.overdueSinceMs ?? null;
+  return {
+    ...describeSchedule(schedule, clock.nowMs()),
+    last,
+    verified,
+    ...(overdueSinceMs !== null && { overdueSinceMs }),
+  };
 }

@@ -1,0 +1,148 @@
+// The loop that starts a node's scheduled work. Each kind of work only lists what is due and runs it. This loop decides
+// when a run starts, and what an error means for the next one.
+import { asFault, type Fault } from '../../core/fault.ts';
+import type { NodeScope } from '../scope.ts';
+
+/** A kind of scheduled work, such as backups. */
+export interface DueWork {
+  /** How often the work is listed. It must divide a minute, so that every kind sees a slot at the same moment. */
+  readonly listMs: number;
+  listDue(): Promise<readonly DueRun[]>;
+}
+
+export interface DueRun {
+  /** Names the run in the log, such as "backing up shop". It is unique on the node. */
+  readonly id: string;
+  /** The runs of one lane take turns. No lane waits for another. */
+  readonly lane: string;
+  /** Set if the run needs this live stack, whose reconcile then goes first. */
+  readonly stack?: string;
+  /** Asked again each second. A run that may not start holds up no other. */
+  mayStart(): boolean;
+  /** The run may have waited since it was listed, so it must check that it is still due. */
+  run(): Promise<void>;
+  /** Stores the failure and its backoff. By default the loop logs the error, and pauses the run briefly. */
+  fail?(fault: Fault): void;
+  /** Gives up the slot after an operator has cancelled the run. */
+  skip?(): void;
+}
+
+/** A job is expected at its minute. */
+const TICK_MS = 1_000;
+/** The pause after an error that no record of the run keeps. */
+const PAUSE_MS = 30_000;
+/** A reconcile takes the stack's lease within this time, or it is slow work that leaves the stack alone. */
+const MAX_YIELD_MS = 10_000;
+
+export class DueLoop {
+  readonly #scope: NodeScope;
+  readonly #lanes = new Map<string, { readonly work: DueWork; readonly ended: Promise<void> }>();
+  readonly #listings = new Map<DueWork, { readonly period: number; readonly waiting: Set<DueRun> }>();
+  /** Until when each run is paused, by its ID. */
+  readonly #pauses = new Map<string, number>();
+  /** Since when the runs of each stack have let its reconcile go first. */
+  readonly #yields = new Map<string, number>();
+
+  constructor(scope: NodeScope) {
+    this.#scope = scope;
+  }
+
+  /** Earlier kinds of work go first. Resolves after the shutdown, once all runs have ended. */
+  async watch(kinds: readonly DueWork[], onTick: () => void): Promise<void> {
+    const { deps, reporter, stop } = this.#scope;
+    while (!stop.aborted)
+      try {
+        await deps.clock.sleep(TICK_MS, stop, true);
+        onTick();
+        const nowMs = deps.clock.nowMs();
+        for (const work of kinds) {
+          const period = Math.floor(nowMs / work.listMs);
+          if (this.#listings.get(work)?.period !== period)
+            this.#listings.set(work, { period, waiting: new Set(await this.#list(work)) });
+        }
+        this.#startWaiting();
+      } catch (error) {
+        if (!stop.aborted) reporter.logInternalError('scheduling', error);
+        await deps.clock.sleep(PAUSE_MS, stop, true).catch(() => {});
+      }
+    await this.idle();
+  }
+
+  /** For a single pass: gives each run that is due now one chance, and resolves when the last one has started. */
+  async startOnce(work: DueWork): Promise<void> {
+    for (const run of await this.#list(work)) {
+      await this.#lanes.get(run.lane)?.ended;
+      if (this.#mayStart(run)) this.#start(work, run);
+    }
+  }
+
+  /** Waits for the runs of one kind of work, or of all kinds. */
+  async idle(only?: DueWork): Promise<void> {
+    await Promise.all([...this.#lanes.values()].flatMap(({ work, ended }) => (only && work !== only ? [] : ended)));
+  }
+
+  /** One kind of work that cannot be listed must not stop the others. */
+  async #list(work: DueWork): Promise<readonly DueRun[]> {
+    const { reporter, stop } = this.#scope;
+    try {
+      return stop.aborted ? [] : await work.listDue();
+    } catch (error) {
+      if (!stop.aborted) reporter.logInternalError('listing the work that is due', error);
+      return [];
+    }
+  }
+
+  #startWaiting(): void {
+    for (const stack of this.#yields.keys()) if (!this.#scope.queue.isBusy(stack)) this.#yields.delete(stack);
+    for (const [work, { waiting }] of this.#listings)
+      for (const run of waiting) {
+        if (!this.#mayStart(run) || (run.stack !== undefined && this.#yieldsToReconcile(run.stack))) continue;
+        waiting.delete(run);
+        this.#start(work, run);
+      }
+  }
+
+  #mayStart(run: DueRun): boolean {
+    const { deps, stop } = this.#scope;
+    if (stop.aborted || this.#lanes.has(run.lane)) return false;
+    return (this.#pauses.get(run.id) ?? 0) <= deps.clock.nowMs() && run.mayStart();
+  }
+
+  /** After a downtime, for example, the commits that have arrived are deployed before the missed slots run. */
+  #yieldsToReconcile(stack: string): boolean {
+    const { deps, queue } = this.#scope;
+    if (!queue.isBusy(stack)) return false;
+    const sinceMs = this.#yields.get(stack) ?? deps.clock.nowMs();
+    this.#yields.set(stack, sinceMs);
+    return Math.abs(deps.clock.nowMs() - sinceMs) < MAX_YIELD_MS;
+  }
+
+  #start(work: DueWork, run: DueRun): void {
+    this.#pauses.delete(run.id);
+    const ended = run
+      .run()
+      .catch((error: unknown) => this.#handleError(run, error))
+      .finally(() => {
+        this.#lanes.delete(run.lane);
+        this.#startWaiting();
+      })
+      .catch((error: unknown) => this.#pause(run, error));
+    this.#lanes.set(run.lane, { work, ended });
+  }
+
+  /** A run that was cancelled or locked out has not failed. It stays due, and the next listing has it again. */
+  #handleError(run: DueRun, error: unknown): void {
+    const { stop, abort } = this.#scope;
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    if (fault.data['cancelledBy'] === 'operator') run.skip?.();
+    else if (stop.aborted || abort.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
+    else if (run.fail) run.fail(fault);
+    else this.#pause(run, error);
+  }
+
+  #pause({ id }: DueRun, error: unknown): void {
+    const { deps, reporter } = this.#scope;
+    this.#pauses.set(id, deps.clock.nowMs() + PAUSE_MS);
+    reporter.logInternalError(id, error);
+  }
+}

@@ -1,0 +1,108 @@
+// Finds out whether a stack has data, and which of it the backup settings cannot reach. It reads no node and no store.
+
+import { join, relative } from 'node:path';
+import { isWithin } from '../../core/paths.ts';
+import { belongsToHost } from '../../core/protect/system-folders.ts';
+import { type BackupDataSource, isIncludedInBackup, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
+import { type BackupConfig, hasDumpJobs } from '../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { listServiceMounts } from '../../core/state/service-mounts.ts';
+import { cleanPath } from '../../core/storage/location.ts';
+import { stripGenerationPrefix } from '../../state/data-generations.ts';
+import type { BackupNeeds } from '../../state/records/backup.ts';
+import { getBackupSettings, optsOutOfBackups } from '../archive/backup-settings.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getProjectDir, getStacksDir, getTreeDir } from '../stack-paths.ts';
+
+interface WritableMount {
+  readonly service: string;
+  readonly target: string;
+  readonly kind: 'volume' | 'path';
+  /** The name of the volume or the path on the host. It is empty if it is not known. */
+  readonly source: string;
+}
+
+/** `unlisted` is missing from the stack's settings, and `unallowed` from `archives.hostRoots`. */
+type Verdict = 'no-data' | 'covered' | 'unlisted' | 'unallowed';
+
+/** `desired` is the deployed version, and `stack` has the current settings from git. */
+export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired: Desired): BackupNeeds {
+  const settings = getBackupSettings(stack);
+  const mounts = listWritableMounts(deps, stack.name, desired).map((mount) => ({
+    // A host path may come from a private variable, so a mount goes by its target.
+    name: `${mount.target} of ${mount.service}`,
+    verdict: mount.kind === 'volume' ? judgeVolume(settings, desired, mount) : judgePath(deps, stack, desired, mount),
+  }));
+  const list = (wanted: Verdict): readonly string[] => [
+    ...new Set(mounts.filter(({ verdict }) => verdict === wanted).map(({ name }) => name)),
+  ];
+  // A stack may also back up what it only reads, and a dump may stand for a volume that is excluded.
+  const { hostPaths = [], externalVolumes = [], volumes } = settings;
+  const namesData =
+    hostPaths.length + externalVolumes.length + Object.keys(stack.databases ?? {}).length > 0 ||
+    volumes?.include !== undefined ||
+    hasDumpJobs(settings);
+  return {
+    isOptedOut: optsOutOfBackups(stack),
+    hasData: namesData || mounts.some(({ verdict }) => verdict !== 'no-data'),
+    unlisted: list('unlisted'),
+    unallowed: list('unallowed'),
+  };
+}
+
+/** The record of what the engine showed also has the volumes that an image declares. */
+function listWritableMounts({ state }: Dependencies, stack: string, desired: Desired): readonly WritableMount[] {
+  const uses = state.stack.storage.get(stack)?.uses ?? [];
+  if (uses.length > 0)
+    return uses
+      .filter(({ isWritable }) => isWritable)
+      .map(({ service, target, location }) => ({
+        service,
+        target,
+        kind: location.kind,
+        source: location.kind === 'path' ? location.path : location.name,
+      }));
+  return desired.services.flatMap((service) =>
+    listServiceMounts(service).flatMap((mount): WritableMount[] => {
+      const place = { service: service.name, target: mount.target };
+      if (!mount.isWritable || mount.kind === 'image' || mount.kind === 'other') return [];
+      if (mount.kind === 'volume') return [{ ...place, kind: 'volume', source: mount.name }];
+      return [{ ...place, kind: 'path', source: mount.kind === 'bind' ? mount.path : '' }];
+    }),
+  );
+}
+
+function judgeVolume(
+  settings: BackupConfig,
+  { volumes }: Desired,
+  { service, target, source }: WritableMount,
+): Verdict {
+  const volume = volumes.find(({ name }) => name === source);
+  const location: BackupDataSource = volume
+    ? { kind: 'volume', name: volume.key }
+    : { kind: 'anonymous', name: `${service}:${target}` };
+  if (!volume?.external) return isIncludedInBackup(settings, location) ? 'covered' : 'no-data';
+  if (matchesAnyGlob(settings.volumes?.exclude ?? [], location)) return 'no-data';
+  return settings.externalVolumes?.includes(volume.key) ? 'covered' : 'unlisted';
+}
+
+function judgePath(deps: Dependencies, stack: LoadedStack, desired: Desired, { source }: WritableMount): Verdict {
+  // Only a backup can tell what a path from a secret is.
+  if (source === '') return 'covered';
+  const settings = getBackupSettings(stack);
+  const { stateDir, hostRoots = [] } = deps.settings;
+  const tree = getTreeDir(stateDir, stack.name);
+  const root = [tree, desired.overlay?.directory].find((folder) => folder !== undefined && isWithin(source, folder));
+  if (root !== undefined) {
+    const name = stripGenerationPrefix(relative(root, source));
+    // Files from git often lack `:ro` by oversight, and on Swarm they become configs.
+    if (desired.swarm || stack.files.some(({ path }) => path === name)) return 'no-data';
+    const written = relative(getProjectDir(stateDir, stack), join(tree, name));
+    return isIncludedInBackup(settings, { kind: 'bind', name, written }) ? 'covered' : 'no-data';
+  }
+  const isExcluded = matchesAnyGlob(settings.volumes?.exclude ?? [], { kind: 'host', name: source });
+  if (isExcluded || belongsToHost(source) || isWithin(source, getStacksDir(stateDir))) return 'no-data';
+  if (!settings.hostPaths?.some((listed) => isWithin(source, cleanPath(listed)))) return 'unlisted';
+  return hostRoots.some((allowed) => isWithin(source, allowed)) ? 'covered' : 'unallowed';
+}

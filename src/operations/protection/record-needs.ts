@@ -1,0 +1,21 @@
+// Stores what git says about a stack's backups, so that its status can be read without git.
+
+import { canonicalText } from '../../core/archive/canonical-json.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { findInInventory } from '../../state/inventory.ts';
+import { findBackupNeeds } from '../backup/backup-needs.ts';
+import { getDeclaredSchedule, recordBackupSchedule } from '../backup/backup-schedule.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { recordDrillSchedule } from '../restore/drill/drill-schedule.ts';
+
+/** Call this when a commit is accepted and after a deploy. It writes only what has changed. */
+export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void {
+  const { backupNeeds } = deps.state.stack;
+  const deployed = findInInventory(deps, stack.name);
+  if (!deployed) return;
+  const needs = findBackupNeeds(deps, stack, deployed.desired);
+  if (canonicalText(needs) !== canonicalText(backupNeeds.get(stack.name))) backupNeeds.put(stack.name, needs);
+  // Whether a first deploy that failed has left anything to back up is a question for its node.
+  if (deps.store.applied(stack.name)) recordBackupSchedule(deps, stack.name, getDeclaredSchedule(deps, stack));
+  recordDrillSchedule(deps, stack);
+}
