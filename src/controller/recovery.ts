@@ -9,6 +9,7 @@ import {
 } from '../operations/lifecycle/resume-interrupted.ts';
 import { buildRestoreOptions } from '../operations/requests/request-operation.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
+import { completeSafetyArchives } from '../operations/restore/safety/complete-safety-archives.ts';
 import { isLocked } from '../state/leases.ts';
 import { findUnfinishedRestore, listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { NodeMonitor } from './node-monitor.ts';
@@ -35,6 +36,7 @@ export class Recovery {
   readonly #unquiesceRetries = new Map<string, number>();
   /** The resumptions of interrupted restores, by restore ID. */
   readonly #resuming = new Map<string, Promise<void>>();
+  #archiving: Promise<void> | null = null;
   /** The next retry time for the restores that stopped in their switch. */
   #switchRetryMs = 0;
   /** Resolves after the first fetch, whether or not it succeeded. */
@@ -71,6 +73,7 @@ export class Recovery {
   async idle(): Promise<void> {
     await Promise.allSettled(this.#recovering.values());
     await Promise.allSettled(this.#resuming.values());
+    await this.#archiving;
   }
 
   /**
@@ -167,6 +170,19 @@ export class Recovery {
       reporter.logInternalError('resuming restores', error);
     }
     await Promise.allSettled(this.#resuming.values());
+    this.#archiving ??= this.#completeSafetyArchives().finally(() => {
+      this.#archiving = null;
+    });
+  }
+
+  /** Makes up for a crash or a failure after a restore. No stack waits for this. */
+  async #completeSafetyArchives(): Promise<void> {
+    const { ctx, reporter, stop, owns } = this.#scope;
+    try {
+      if (!stop.aborted) await completeSafetyArchives(ctx, owns, { signal: stop });
+    } catch (error) {
+      if (!stop.aborted) reporter.logInternalError('completing safety archives', error);
+    }
   }
 
   async #resumeRestore(id: string, stack: string): Promise<void> {

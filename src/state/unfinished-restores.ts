@@ -18,3 +18,7 @@ export const listUnfinishedRestores = ({ state }: { readonly state: State }): re
 
 export const findUnfinishedRestore = (deps: { readonly state: State }, stack: string): RestoreRecord | null =>
   listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack) ?? null;
+
+/** Lists the successful restores whose safety archive still lacks the writes that came just before the switch. */
+export const listDueSafetyArchives = ({ state }: { readonly state: State }): readonly RestoreRecord[] =>
+  state.request.restores.list().filter(({ phase, safetyDue }) => phase === 'done' && safetyDue);

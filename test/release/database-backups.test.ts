@@ -198,9 +198,11 @@ it('counts the rows in a drill', async () => {
   for (const server of SERVERS) expect(drill.out + drill.err).toContain(`${server} has its ${archived[server]} rows`);
 });
 
-it('undoes the restore from the fresh dumps of its safety archive', async () => {
-  const safety = /SafetyArchive.*?([0-9a-f]{64})/.exec((await fleet.windlass('events')).out)?.[1] ?? '';
-  expect((await readManifest(safety)).databases).toHaveLength(2);
+it('undoes the restore from the stopped files in its safety archive', async () => {
+  const listed = (await fleet.windlass('backups', 'list', STACK)).out;
+  expect(listed.match(/ safety /g)).toHaveLength(1);
+  const safety = /archive ([0-9a-f]{64}) holds the data/.exec((await fleet.windlass('events')).out)?.[1] ?? '';
+  expect((await readManifest(safety)).databases).toBeUndefined();
   await runRequest('undo', 'restore', STACK, '--archive', safety, '--safety', 'none');
   await expectRows(written);
   expect(await shell('store', 'cat /store/value')).toBe('later');

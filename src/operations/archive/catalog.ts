@@ -247,7 +247,12 @@ export class ArchiveCatalog {
    * keeps its members. Throws ARCHIVE_MISSING, or ARCHIVE_IN_USE while a request, stack, drill or group needs the
    * archive.
    */
-  async removeArchive(snapshot: FleetSnapshot, id: string, remove: boolean): Promise<ArchiveRemoval> {
+  async removeArchive(
+    snapshot: FleetSnapshot,
+    id: string,
+    remove: boolean,
+    why = 'on command',
+  ): Promise<ArchiveRemoval> {
     const entries = await this.#archiveStore.list();
     const listed = entries.find((entry) => entry.id === id);
     if (!listed) throw new Fault('ARCHIVE_MISSING', `archive ${id} not found`, { data: { archive: id } });
@@ -264,7 +269,7 @@ export class ArchiveCatalog {
       );
     const removal = { id, what: describeArchive(listed), warnings: this.#listRemovalWarnings(listed, entries) };
     if (!remove) return removal;
-    await this.#deleteArchive(id, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, on command`);
+    await this.#deleteArchive(id, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, ${why}`);
     // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
     await this.#archiveStore.collect().catch((error: unknown) => {
       if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);

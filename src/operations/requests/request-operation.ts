@@ -16,6 +16,7 @@ import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
+import { completeSafetyArchives } from '../restore/safety/complete-safety-archives.ts';
 import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 import { findRequestOutage } from './request-nodes.ts';
@@ -158,6 +159,22 @@ export const describeOperationChanges = (work: RequestOperation): readonly strin
 
 /** Executes the plan and returns a summary. The caller holds the leases. A repeated call with the same `id` resumes. */
 export async function executeRequestOperation(
+  ctx: OperationContext,
+  id: string,
+  work: RequestOperation,
+  options: Pick<RestoreOptions, 'signal' | 'note'>,
+): Promise<string> {
+  const outcome = await runOperation(ctx, id, work, options);
+  // This comes last, so that no stack of a recovery waits for the archive of another.
+  const targets = listRestoreTargets(work);
+  const incomplete = await completeSafetyArchives(ctx, (stack) => targets.includes(stack), options);
+  const warnings = incomplete.map(
+    ({ plan }) => `the safety archive of ${plan.target} is not complete yet, so its previous data is kept`,
+  );
+  return [outcome, ...new Set(warnings)].join('; ');
+}
+
+async function runOperation(
   ctx: OperationContext,
   id: string,
   work: RequestOperation,

@@ -11,7 +11,7 @@ import { listRestoresWithoutBackup } from '../../state/last-restore.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
-import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
+import { findUnfinishedRestore, listDueSafetyArchives } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasEnded, isTaskContainer, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
@@ -26,7 +26,8 @@ function releaseSafetyArchives(state: State, nowMs: number): void {
     const pin = parseArchivePin(reason);
     if (pin?.kind !== 'safety') continue;
     const record = state.request.restores.get(pin.restore);
-    if (!record || (record.endedAtMs > 0 && record.endedAtMs + RESTORE_GRACE_MS <= nowMs))
+    if (record && (record.endedAtMs === 0 || (record.phase === 'done' && record.safetyDue))) continue;
+    if (!record || (record.safetyCompletedAtMs ?? record.endedAtMs) + RESTORE_GRACE_MS <= nowMs)
       state.archive.pins.delete(archive);
   }
 }
@@ -55,6 +56,8 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   if (applied === null) return true;
   // A restore may be switching back to this location.
   if (findUnfinishedRestore({ state }, retained.stack)) return true;
+  // No archive holds the last writes yet. A later restore may have moved them, so all of the stack's data stays.
+  if (listDueSafetyArchives({ state }).some(({ plan }) => plan.target === retained.stack)) return true;
   if (isWithin(retained.name, getRetainedDir(settings.stateDir, retained.stack))) return false;
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;
   if (retained.kind === 'volume') {

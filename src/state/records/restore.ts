@@ -5,6 +5,7 @@ import type { Use } from '../../core/storage/uses.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { DataSwitch } from './data-switch.ts';
 import type { RestorePlan } from './restore-plan.ts';
+import type { SafetySource } from './safety-source.ts';
 
 export type RestorePhase =
   | 'begun'
@@ -33,6 +34,11 @@ export interface RestoreRecord {
     readonly volumes: readonly string[];
   };
   readonly safetyArchive: string | null;
+  /** The data to archive again once the restore is done. Null when the safety archive holds it as it was at the switch. */
+  readonly safetyDue?: readonly SafetySource[] | null;
+  readonly safetyCompletedAtMs?: number;
+  /** When the last attempt to complete the safety archive failed. */
+  readonly safetyFailedAtMs?: number;
   /** The previous values of the restored vault keys, encrypted for this controller. */
   readonly vaultBefore: string | null;
   /** The volumes and folders that have been written and verified. */

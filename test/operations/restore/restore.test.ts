@@ -12,7 +12,7 @@ import { getBackupStatus, isBackupDue } from '../../../src/operations/backup/bac
 import { OperationContext } from '../../../src/operations/context.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
 import { findEndedHold } from '../../../src/operations/reconcile/bound-holds.ts';
-import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
+import { buildRestoreOptions, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { checkBackup } from '../../../src/operations/restore/plan/backup-needs.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
@@ -350,7 +350,9 @@ describe('a restore in place', () => {
     world.data.set('shop_data', 'written since');
     const again = await planned(world, { archive });
     expect(again.lines.join('\n')).not.toMatch(/git differs: .*(?:generation|tree)/);
-    await run(world, again, 'r2');
+    await world.sim.run(
+      executeRequestOperation(world.ctx, 'r2', { operation: 'restore', plan: again }, { signal: never }),
+    );
     expect(world.readMount('shop-web-1', '/data')).toBe('old data');
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_before_g1', 'shop_data_before_g2']);
     const pins = () => [...world.sim.deps.store.values('archive-pin/').values()];

@@ -1,0 +1,275 @@
+// Replaces the safety archive of a finished restore with one of the data as it was at the switch. The first archive
+// lacks what the stack wrote while the restore was being prepared. The previous data is at rest by now, so reading it
+// stops nothing.
+
+import { encodeManifest, type Manifest } from '../../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
+import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
+import { chooseBootMode } from '../../../core/spec/restore-boot.ts';
+import type { BlobWriter as RepositoryWriter } from '../../../ports/blob-repository.ts';
+import { formatArchivePin } from '../../../state/codecs/archive-pin.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
+import type { RestoreRecord } from '../../../state/records/restore.ts';
+import type { SafetySource } from '../../../state/records/safety-source.ts';
+import type { State } from '../../../state/state.ts';
+import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
+import { ArchiveCatalog } from '../../archive/catalog.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { getMainStore, probeMainStore } from '../../archive/store-presence.ts';
+import { requireRepository } from '../../backup/backup.ts';
+import { type BlobWriter, createBlobWriter } from '../../backup/blob-writer.ts';
+import { CAPTURED, excluded } from '../../backup/capture/data-location.ts';
+import { confirmResticPayloads } from '../../backup/confirm-restic.ts';
+import type { OperationContext } from '../../context.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { RestoreJournal } from '../restore-journal.ts';
+import { assertPlannedNodes, openRestoreContext } from '../swarm/restore-context.ts';
+import { locatePreviousData, type PreviousData } from './previous-data.ts';
+
+/** A failed attempt may have read all the data, for example before the store was full. */
+export const SAFETY_RETRY_MS = 15 * 60_000;
+
+/** The attempts that run in this process, by restore. A request and the controller's loop may both ask for one. */
+const attempts = new WeakMap<State, Map<string, Promise<void>>>();
+
+/**
+ * Takes no lease, so the restored stacks are healed meanwhile. A failure is reported and tried again by a later call,
+ * and the previous data is kept until then. Returns the selected restores whose safety archive is still incomplete.
+ */
+export async function completeSafetyArchives(
+  ctx: OperationContext,
+  isSelected: (stack: string) => boolean,
+  { signal, note }: { readonly signal: AbortSignal; readonly note?: (line: string) => void },
+): Promise<readonly RestoreRecord[]> {
+  const { state, clock } = ctx.deps;
+  const running = attempts.get(state) ?? new Map<string, Promise<void>>();
+  attempts.set(state, running);
+  const listDue = () => listDueSafetyArchives(ctx.deps).filter(({ plan }) => isSelected(plan.target));
+  for (const { id } of listDue()) {
+    const record = listDue().find((due) => due.id === id);
+    if (record && !running.has(id) && (record.safetyFailedAtMs ?? -Infinity) + SAFETY_RETRY_MS <= clock.nowMs())
+      running.set(
+        id,
+        attemptCompletion(ctx, record, signal, note).finally(() => running.delete(id)),
+      );
+    await running.get(id);
+  }
+  return listDue();
+}
+
+async function attemptCompletion(
+  ctx: OperationContext,
+  record: RestoreRecord,
+  signal: AbortSignal,
+  note?: (line: string) => void,
+): Promise<void> {
+  const { clock, redact } = ctx.deps;
+  try {
+    await completeSafetyArchive(new RestoreJournal(openRestoreContext(ctx, record.plan), record, note), signal);
+  } catch (error) {
+    if (signal.aborted) throw new Fault('CANCELLED', 'the safety archive was interrupted', { cause: error });
+    const current = ctx.deps.state.request.restores.get(record.id);
+    // What remains after the new archive is recorded is only tidying up.
+    if (!current?.safetyDue) return;
+    const reason = redact(asFault(error, 'ARCHIVE_FAILED').message);
+    const status = `archive ${record.safetyArchive} lacks the last writes, so the previous data is kept until the controller can archive it: ${reason}`;
+    new RestoreJournal(ctx, current, note).report('live data', status, { safetyFailedAtMs: clock.nowMs() });
+    if (record.safetyFailedAtMs === undefined) publishSafetyEvent(ctx, record, 'warning', status);
+  }
+}
+
+const publishSafetyEvent = (
+  ctx: OperationContext,
+  { plan }: RestoreRecord,
+  level: 'info' | 'warning',
+  message: string,
+) => publishEvent(ctx.deps, { stack: plan.target, level, reason: 'SafetyArchive', message, revision: '' });
+
+const isSamePayload = (a: SafetySource['identity'], b: SafetySource['identity']): boolean =>
+  a.kind === b.kind && a.name === b.name;
+
+async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const { state, clock } = ctx.deps;
+  const { archives } = requireArchiveTools(ctx.deps);
+  const firstId = record.safetyArchive ?? '';
+  await probeMainStore(ctx.deps);
+  await assertPlannedNodes(ctx, plan, signal);
+  const { manifest: first } = await readArchive(archives, firstId);
+  const isArchived = ({ identity }: SafetySource): boolean =>
+    first.payloads.some((old) => isSamePayload(old, identity));
+  const previous = await locatePreviousData(journal, isArchived, signal);
+  const archive = await writeArchive(journal, first, previous, signal);
+
+  const omitted = [...previous.inUse, ...previous.gone];
+  const remark =
+    omitted.length === 0 ? '' : `, without ${omitted.join(', ')}, of which archive ${firstId} has an earlier state`;
+  state.archive.pins.put(archive ?? firstId, formatArchivePin({ kind: 'safety', restore: record.id }));
+  journal.report('live data', `archived as ${archive ?? firstId}${remark}`, {
+    safetyArchive: archive ?? firstId,
+    safetyDue: null,
+    safetyCompletedAtMs: clock.nowMs(),
+  });
+  if (archive === null) return;
+  const message = `archive ${archive} holds the data as it was at the switch${remark}`;
+  publishSafetyEvent(ctx, record, previous.gone.length > 0 ? 'warning' : 'info', message);
+  const isReplaced = (old: PayloadRecord): boolean =>
+    old.kind === 'dump' || previous.atRest.some(({ identity }) => isSamePayload(old, identity));
+  if (omitted.length === 0 && first.payloads.every(isReplaced)) await removeFirstArchive(ctx, firstId, archive);
+}
+
+/** Of two safety archives, an operator could restore the incomplete one. An archive that is in use expires later. */
+async function removeFirstArchive(ctx: OperationContext, id: string, successor: string): Promise<void> {
+  ctx.deps.state.archive.pins.delete(id);
+  const snapshot = await readCurrentFleet(ctx);
+  if (!snapshot) return;
+  const why = `replaced by ${successor.slice(0, 12)}, which also has the later writes`;
+  await new ArchiveCatalog(ctx.deps).removeArchive(snapshot, id, true, why).catch(ignoreFault);
+}
+
+/** Returns null if the first archive already holds exactly this data. */
+async function writeArchive(
+  journal: RestoreJournal,
+  first: Manifest,
+  previous: PreviousData,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { deps } = journal.ctx;
+  const { archives } = requireArchiveTools(deps);
+  const store = getMainStore(archives);
+  const written: string[] = [];
+  const writer = createBlobWriter(store, signal, (digest) => written.push(digest));
+  const needsRestic = previous.atRest.some(({ isForRestic }) => isForRestic);
+  const repository = needsRestic ? await requireRepository(archives).open(signal) : null;
+  try {
+    const payloads: PayloadRecord[] = [];
+    for (const entry of previous.atRest)
+      payloads.push(
+        await storeSource(
+          journal,
+          withWholeDatabases(entry, first),
+          entry.isForRestic ? repository : null,
+          writer,
+          signal,
+        ),
+      );
+    await confirmResticPayloads(deps, first.stack, payloads, signal);
+    const isUnchanged = (old: PayloadRecord): boolean =>
+      !old.rebuilt &&
+      payloads.some((payload) => isSamePayload(old, payload) && old.plainDigest === payload.plainDigest);
+    if (first.payloads.length === payloads.length && first.payloads.every(isUnchanged)) return null;
+    // With a fixed time, an attempt that is repeated after a crash stores the same archive again.
+    const { bytes } = encodeManifest({
+      ...describeFiles(first, payloads, previous),
+      madeAtMs: journal.record.endedAtMs,
+    });
+    return await store.putManifest(bytes, archives.sign(bytes));
+  } finally {
+    repository?.close();
+    await store.release(written).catch(() => {});
+  }
+}
+
+/** The first archive's dump stood for all of a server's files, whatever `backup.exclude` names among them. */
+function withWholeDatabases(entry: SafetySource, first: Manifest): SafetySource {
+  const { exclude: globs = [], ...identity } = entry.identity;
+  const exclude = withoutRebuiltPaths(
+    globs,
+    first.payloads.find((old) => isSamePayload(old, identity))?.rebuilt?.paths,
+  );
+  return {
+    ...entry,
+    identity: { ...identity, ...(exclude.length > 0 && { exclude }) },
+    unread: entry.unread.filter((glob) => exclude.includes(glob) || !globs.includes(glob)),
+  };
+}
+
+function storeSource(
+  journal: RestoreJournal,
+  { source, identity, unread }: SafetySource,
+  repository: RepositoryWriter | null,
+  writer: BlobWriter,
+  signal: AbortSignal,
+): Promise<PayloadRecord> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  const activity = `archiving the previous ${identity.kind} ${identity.name}`;
+  journal.note(activity);
+  return journal.withProgress(async (report) => {
+    const { stream, done } = payloads.read(source, {
+      signal,
+      exclude: unread,
+      plain: repository !== null,
+      onProgress: (doneBytes) => report(activity, doneBytes, null),
+    });
+    return repository
+      ? {
+          ...identity,
+          format: 'tar',
+          ...(await repository.put(stream, { stack: journal.plan.target, signal })),
+          ...(await done),
+        }
+      : { ...identity, format: 'tar+zstd', blob: await writer.put(stream), ...(await done) };
+  });
+}
+
+/** Keeps the first archive's declaration and secrets. The files of a stopped server need no dump and no first boot. */
+function describeFiles(
+  first: Manifest,
+  payloads: readonly PayloadRecord[],
+  { atRest, inUse, gone }: PreviousData,
+): Manifest {
+  const { databases: _databases, bootServices: _bootServices, ...declaration } = first;
+  const mounts = (first.mounts ?? []).map((mount) => {
+    const { service, target, type, source } = mount;
+    const place = { service, target, type, source };
+    const isIn = (names: readonly string[]): boolean => names.some((name) => isWithin(source, name));
+    if (atRest.some(({ mounted }) => mounted === source)) return { ...place, ...CAPTURED };
+    if (mount.status !== 'captured' || mount.reason === 'encrypted') return mount;
+    if (isIn(gone))
+      return {
+        ...place,
+        status: 'uncovered' as const,
+        reason: 'missing',
+        detail: `the previous data of ${source} no longer exists`,
+      };
+    return isIn(inUse)
+      ? { ...place, ...excluded('stays', `the restore did not replace ${source}, so it stays as it is`) }
+      : mount;
+  });
+  const listOmissions = (list: Manifest['mounts'] = []): readonly string[] =>
+    list.flatMap(({ status, detail }) => (status === 'captured' ? [] : detail));
+  const outdated = [...listOmissions(first.mounts), ...first.payloads.flatMap(({ notCaptured }) => notCaptured)];
+  const hasPayload = (key: string): boolean => payloads.some(({ kind, name }) => kind === 'volume' && name === key);
+  // A manifest lists an undeclared volume only if it has its data.
+  const added = atRest
+    .filter(({ identity }) => identity.kind === 'volume' && first.volumes.every(({ key }) => key !== identity.name))
+    .map(({ identity, mounted }) => ({
+      key: identity.name,
+      name: mounted,
+      external: false,
+      driver: 'local',
+      driverOpts: {},
+      labels: {},
+    }));
+  return {
+    ...declaration,
+    payloads,
+    mounts,
+    volumes: [...first.volumes, ...added].map((volume) => ({
+      ...volume,
+      payload: hasPayload(volume.key) ? volume.key : null,
+    })),
+    boot: chooseBootMode({ backup: null, hasRestoreHook: false }),
+    restoreJobs: [],
+    quiesced: first.quiesced.map(({ service }) => ({ service, how: 'stop' })),
+    notCaptured: [
+      ...new Set([
+        ...first.notCaptured.filter((line) => !outdated.includes(line)),
+        ...listOmissions(mounts),
+        ...payloads.flatMap(({ notCaptured }) => notCaptured),
+      ]),
+    ],
+  };
+}

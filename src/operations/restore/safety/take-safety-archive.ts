@@ -1,0 +1,64 @@
+// Backs up the live data before a restore or an upgrade changes anything.
+
+import { ignoreFault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
+import { isForRestic } from '../../../core/spec/backup-selection.ts';
+import { formatArchivePin } from '../../../state/codecs/archive-pin.ts';
+import type { RestorePhase } from '../../../state/records/restore.ts';
+import type { SafetySource } from '../../../state/records/safety-source.ts';
+import { sealHostFiles } from '../../archive/sealed-files.ts';
+import { excludeSealedFiles } from '../../backup/capture/exclude-sealed.ts';
+import { planNextBackup } from '../../backup/capture/plan-capture.ts';
+import type { OperationContext } from '../../context.ts';
+import type { RestoreJournal } from '../restore-journal.ts';
+
+export interface SafetyOptions {
+  readonly signal: AbortSignal;
+  /** Backs up the live data and returns the archive ID. It is called with the stack's lease held. */
+  readonly backup: (stack: string, purpose: 'safety') => Promise<string>;
+}
+
+/** Ends in `phase`. The stack goes on writing afterwards, so a restore records what `completeSafetyArchives` must read. */
+export async function takeSafetyArchive(
+  journal: RestoreJournal,
+  { backup, signal }: SafetyOptions,
+  phase: RestorePhase,
+): Promise<void> {
+  const { ctx, plan, record } = journal;
+  if (!plan.safety) return journal.save({ phase });
+  const safetyArchive = await backup(plan.target, 'safety');
+  ctx.deps.state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: record.id }));
+  // An upgrade carries the later writes over into the new version.
+  const due = plan.upgrade ? {} : { safetyDue: await listSafetySources(ctx.unrouted, plan.target, signal) };
+  journal.report('live data', `archived as ${safetyArchive}`, { phase, safetyArchive, ...due });
+}
+
+/** Lists what a backup reads, and also the data that it excludes, such as the files of a server that a job dumps. */
+async function listSafetySources(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+): Promise<readonly SafetySource[]> {
+  const { capture, settings, subject, dataCtx } = await planNextBackup(ctx, stack, { purpose: 'safety' }, signal);
+  // Data that the backups exclude must not block the restore, even if its node or disk cannot be reached.
+  const cold = await planNextBackup(ctx, stack, { purpose: 'safety', isCold: true }, signal).catch(ignoreFault);
+  signal.throwIfAborted();
+  const included = capture.locations.filter((data) => data.capture);
+  const excluded = (cold?.capture.locations ?? []).filter(
+    ({ source }) => !included.some((other) => isWithin(source, other.source) || isWithin(other.source, source)),
+  );
+  const hostFiles = await sealHostFiles(dataCtx.deps, subject, signal);
+  return [...included, ...excluded].flatMap((data) =>
+    excludeSealedFiles(data.capture ? [data.capture] : [], hostFiles).captured.map(
+      ({ identity: { rebuilt: _rebuilt, ...identity }, source, location, exclude }) => ({
+        identity,
+        source,
+        mounted: data.source,
+        unread: exclude,
+        isForRestic: isForRestic(settings, location),
+        hasTrackedFiles:
+          data.type === 'project-path' && subject.stack.files.some(({ path }) => isWithin(path, location.name)),
+      }),
+    ),
+  );
+}
