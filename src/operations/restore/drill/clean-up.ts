@@ -13,6 +13,7 @@ import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
 import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
+import { removeAbandonedProofs } from '../../databases/proof-containers.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
@@ -54,8 +55,12 @@ function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
   }
 }
 
-/** Cleans up after the interrupted drills on the context's node, unless one is running there. Returns their stacks. */
+/**
+ * Cleans up after the interrupted drills on the context's node, unless one is running there, and returns their stacks.
+ * It also removes the servers in which interrupted backups were replaying a dump.
+ */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  await removeAbandonedProofs(ctx, signal);
   if (listActiveDrills(ctx.deps.state, ctx.node.name).length === 0) return [];
   const cleaning = withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal));
   return (await cleaning.catch(ignoreCodes('LOCK_HELD'))) ?? [];
