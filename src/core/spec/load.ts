@@ -1,5 +1,6 @@
 // Turns the files of one commit into stacks. The loader is a pure coroutine: it yields what it needs to read.
 // A declared stack is never left out. If it cannot be read it is `broken`, and if its name is uncertain the fleet has an error.
+import { checkBackupReferences } from './kinds/backup.ts';
 import { Apps } from './load/apps.ts';
 import { assembleFleet } from './load/assemble.ts';
 import type { Reading } from './load/batch-reads.ts';
@@ -61,6 +62,9 @@ function* readFleetDocument(ctx: LoadContext): Reading<void> {
   if (imageSchedule)
     ctx.diagnostics.push(...checkImageSchedule(imageSchedule, (path) => fleet.place(['defaults', ...path])));
   ctx.diagnostics.push(
+    ...checkBackupReferences(fleet.value?.defaults?.backup ?? {}, { jobs: [], services: null }, (path) =>
+      fleet.place(['defaults', 'backup', ...path]),
+    ),
     ...checkWindows(fleet.value?.defaults?.windows, (path) => fleet.place(['defaults', 'windows', ...path])),
   );
 }

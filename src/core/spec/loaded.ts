@@ -134,6 +134,8 @@ export interface LoadedStack {
   /** The validated jobs that hooks can run, by name. */
   readonly jobs: Readonly<Record<string, Job>>;
   readonly backup: BackupConfig | null;
+  /** Set if the schedule in `backup` comes from the fleet's defaults. It then applies only if the stack has data. */
+  readonly inheritsBackupSchedule?: true;
   /** Those of the Stack document. `listDatabases` adds the app's. */
   readonly databases?: Stack['databases'];
   /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */

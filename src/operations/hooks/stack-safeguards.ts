@@ -6,8 +6,13 @@ import type { State } from '../../state/state.ts';
 
 /** The schedule counts too, because the record of the last backup is lost with the state. */
 export const hasBackups = (state: State, stack: LoadedStack): boolean =>
-  stack.backup?.schedule !== 'never' &&
-  (state.stack.lastBackups.get(stack.name) !== null || readBackupSettings(stack).schedule !== undefined);
+  stack.backup?.schedule !== 'never' && (state.stack.lastBackups.get(stack.name) !== null || hasSchedule(state, stack));
+
+/** The fleet's schedule is recorded only for a stack that has data. */
+const hasSchedule = (state: State, stack: LoadedStack): boolean =>
+  stack.inheritsBackupSchedule
+    ? state.stack.backupSchedules.get(stack.name) !== null
+    : readBackupSettings(stack).schedule !== undefined;
 
 export const findStackSafeguards = (state: State, stack: LoadedStack): Safeguards | undefined =>
   findSafeguards(stack, () => hasBackups(state, stack));

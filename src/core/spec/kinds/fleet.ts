@@ -1,7 +1,7 @@
 // The schema of fleet.yaml: stack discovery, defaults, variables, nodes and groups for the whole repository.
 import { type Static, Type } from 'typebox';
-import { documentHeader, Glob, Identifier, mapOf, Name, Plain, strict } from './common.ts';
-import { stackSettingFields } from './stack.ts';
+import { documentHeader, Glob, Identifier, mapOf, Name, Plain, scheduleOf, strict } from './common.ts';
+import { BackupSettings, stackSettingFields } from './stack.ts';
 
 const FleetNode = Type.Object(
   {
@@ -11,6 +11,11 @@ const FleetNode = Type.Object(
     vars: Type.Optional(mapOf(Identifier, Plain, "variables for the node's stacks; they win over the fleet's `vars`")),
   },
   { ...strict, description: 'a map with `folders` or `vars`; the address of a node belongs in windlass.yaml' },
+);
+
+const BackupDefaults = Type.Object(
+  { schedule: scheduleOf('back up'), keep: BackupSettings.properties.keep, drill: BackupSettings.properties.drill },
+  { ...strict, description: 'the backups of each stack that has data and no `backup.schedule` of its own' },
 );
 
 export const Fleet = Type.Object(
@@ -40,7 +45,10 @@ export const Fleet = Type.Object(
       ),
     ),
     defaults: Type.Optional(
-      Type.Object(stackSettingFields, { ...strict, description: 'default settings, which each stack can override' }),
+      Type.Object(
+        { ...stackSettingFields, backup: Type.Optional(BackupDefaults) },
+        { ...strict, description: 'default settings, which each stack can override' },
+      ),
     ),
     vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
     nodeFolders: Type.Optional(

@@ -4,6 +4,7 @@
 import type { LoadedStack } from '../loaded.ts';
 import { buildAppStack } from './app-stack.ts';
 import type { Apps } from './apps.ts';
+import { withBackupDefaults } from './backup-defaults.ts';
 import { buildComposeStack, findBackupFile } from './compose-stack.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
@@ -64,9 +65,11 @@ function buildCandidate(
     ...(previousCopy ? { previousCopy } : {}),
     ...resolveSettings(document?.value ?? null, ctx.fleet?.value ?? null),
   };
-  return project && document?.value?.app === undefined
-    ? buildComposeStack(ctx, declaration, project, settings)
-    : buildAppStack(ctx, apps, declaration, settings);
+  const built =
+    project && document?.value?.app === undefined
+      ? buildComposeStack(ctx, declaration, project, settings)
+      : buildAppStack(ctx, apps, declaration, settings);
+  return { ...built, stack: built.stack && withBackupDefaults(built.stack, ctx.fleet?.value ?? null) };
 }
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
