@@ -122,7 +122,7 @@ describe('a stack with a namesake on another node', () => {
 
   it('retains, expires and purges its replaced data separately', async () => {
     await deployFleet();
-    for (const stack of ['shop', 'shop@attic']) await restoreStack(stack, await backUp(stack));
+    for (const stack of ['shop', 'shop@attic']) await restoreStack(stack, await backUp(stack), 'none');
     const listKeys = () => [...world.ctx.deps.store.values('kept/').keys()].sort();
     expect(listKeys()).toEqual(['kept/@attic/shop_data_before_g1', 'kept/shop_data_before_g1']);
 
