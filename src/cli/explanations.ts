@@ -134,6 +134,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   Stopped: 'the stack was stopped manually; start it with `windlass stack start`',
   Held: 'the stack is held at its restored state or until its data is restored; `windlass resume` clears the hold',
   BackingUp: 'a backup has stopped or paused services, and starts them again when it has read their data',
+  WaitingForBackup: 'changes wait until a running backup of the stack has read its data',
   WaitingForJob: 'changes wait until a running job of the stack has ended',
   OutsideWindow: "changes wait for the stack's next deploy window",
   PruneGuarded: 'too many stacks were removed from git at once; review and confirm with `windlass prune`',

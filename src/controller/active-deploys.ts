@@ -1,5 +1,7 @@
 // Tracks the running deploys, and cancels those that a newer commit or a manual rollback supersedes.
+
 import type { LoadedStack } from '../core/spec/loaded.ts';
+import { cancelForRemedy } from '../operations/guards/make-way.ts';
 import { digestDeclaration } from '../operations/hooks/hooks-digest.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { ControllerScope } from './scope.ts';
@@ -72,7 +74,9 @@ export class ActiveDeploys {
   supersedeIfRolledBack(name: string): void {
     const running = this.#deploying.get(name);
     const rollback = running ? this.#findRollback(name) : null;
-    if (rollback !== null && rollback !== running?.rollback) running?.superseded.abort();
+    if (rollback === null || rollback === running?.rollback) return;
+    running?.superseded.abort();
+    cancelForRemedy(this.#scope.deps, { stack: name, operation: 'revert', name: 'a rollback', endsDeploys: true });
   }
 
   #findRollback(name: string): string | null {

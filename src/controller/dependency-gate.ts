@@ -17,6 +17,7 @@ const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
   'BackingUp',
   'OutsideWindow',
   'WaitingForJob',
+  'WaitingForBackup',
   'DependencyNotReady',
 ]);
 

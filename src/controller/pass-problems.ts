@@ -26,7 +26,13 @@ export interface PassProblem {
 
 /** The operator asked for these states. */
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
-const PENDING_REASONS: readonly Reason[] = ['OutsideWindow', 'WaitingForJob', 'DependencyNotReady', 'DriftDetected'];
+const PENDING_REASONS: readonly Reason[] = [
+  'OutsideWindow',
+  'WaitingForJob',
+  'WaitingForBackup',
+  'DependencyNotReady',
+  'DriftDetected',
+];
 
 export async function listPassProblems(scope: ControllerScope, startedAtMs: number): Promise<readonly PassProblem[]> {
   const { deps, revision } = scope;

@@ -107,7 +107,7 @@ export class Pruner {
     // The reconcile that follows the recovery prunes the stack.
     if (this.#recovery.isRecovering(applied.stack)) return true;
     // The resync that follows the request or job prunes the stack.
-    if (findBlocker(this.#scope.deps, 'prune', { stack: applied.stack })) return true;
+    if (findBlocker(this.#scope.deps, 'prune', { stack: applied.stack, ignoresActivities: true })) return true;
     // The running deploy is superseded first. The reconcile that follows it prunes the stack.
     if (this.#deploys.has(applied.stack)) {
       this.#scope.queue.add(applied.stack, trigger);

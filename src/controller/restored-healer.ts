@@ -1,8 +1,11 @@
 // Heals a stack that a restore holds, at its restored revision. The hold keeps out only the revision in git.
+
+import { listProjectContainers } from '../core/diff/containers.ts';
 import type { Fault } from '../core/fault.ts';
 import { formatChange } from '../core/plan/format.ts';
 import type { Hold } from '../core/state/applied.ts';
 import { recentHeals } from '../core/status/heal-backoff.ts';
+import { listBackupStops } from '../operations/guards/backup-stops.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { decide, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import { isRecorded } from '../operations/reconcile/needs-work.ts';
@@ -10,7 +13,7 @@ import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
-import { isLocked } from '../state/leases.ts';
+import { isLockedExclusively } from '../state/leases.ts';
 import type { PartialHealer } from './partial-healer.ts';
 import type { ReconcileResult } from './queue.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
@@ -61,7 +64,13 @@ export class RestoredHealer {
     if (decision.kind === 'skip' && decision.outcome.kind === 'drift-found' && decision.outcome.healAtMs !== undefined)
       return { kind: 'after', ms: decision.outcome.healAtMs - facts.nowMs };
     if (decision.kind !== 'heal') return { kind: 'done' };
-    if (isLocked(deps, name)) return { kind: 'after', ms: RETRY_MS };
+    if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
+    if (
+      listBackupStops(deps, name, listProjectContainers(restored.index, restored.resolved.desired.project)).size > 0
+    ) {
+      await this.#partialHealer.healAround(restored, [], trigger);
+      return { kind: 'after', ms: RETRY_MS };
+    }
     // An interrupted heal may itself have stopped the containers.
     if (grace && attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(restored, [], trigger);

@@ -1,6 +1,7 @@
 // Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
 
 import { Semaphore } from '../core/async/concurrency.ts';
+import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
@@ -9,8 +10,10 @@ import { findContinuationTime } from '../core/swarm/paused-updates.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { findRollbackRequester, recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { listBackupStops } from '../operations/guards/backup-stops.ts';
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
+import { cancelForRemedy } from '../operations/guards/make-way.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
@@ -21,6 +24,7 @@ import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconci
 import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
+import { findRemedy, getGuardedOperation, isAutomaticRetry } from '../operations/reconcile/remedies.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
 import { updateHealth } from '../operations/reconcile/update-health.ts';
@@ -30,6 +34,7 @@ import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
+import { ActivityWatch } from './activity-watch.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import { PartialHealer } from './partial-healer.ts';
@@ -59,6 +64,8 @@ interface Reconcile {
   readonly snapshot: FleetSnapshot;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
+  /** What was in the stack's way before the observation. */
+  readonly activities: string;
   /** Set while the applied revision is healed in place of a blocked one, which the status must go on describing. */
   readonly blockage?: Blockage;
 }
@@ -79,6 +86,7 @@ export class StackReconciler {
   readonly #scope: NodeScope;
   readonly #parts: StackReconcilerParts;
   readonly #slots: Semaphore;
+  readonly #activities: ActivityWatch;
   readonly #partialHealer: PartialHealer;
   readonly #restoredHealer: RestoredHealer;
   /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
@@ -89,6 +97,7 @@ export class StackReconciler {
     this.#parts = parts;
     this.#partialHealer = new PartialHealer(scope, parts.deploys);
     this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
+    this.#activities = new ActivityWatch(scope);
     this.#slots = new Semaphore(scope.deps.settings.concurrency);
   }
 
@@ -113,9 +122,10 @@ export class StackReconciler {
       commit: snapshot.revision.commit,
       snapshot,
       restoring: listUnfinishedRestores(deps),
+      activities: this.#activities.mark(name),
     };
-    if (this.#scope.queue.isEarly(name)) return isQuiescedByBackup(ctx, name) ? DONE : this.#healDuringBackoff(run);
-    if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
+    this.#activities.queueOnChange(name, run.activities);
+    if (this.#scope.queue.isEarly(name)) return this.#healDuringBackoff(run);
     this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
     const wasLocked = isLockedExclusively(deps, name);
@@ -131,9 +141,12 @@ export class StackReconciler {
       return DONE;
     }
     if (!evaluation) return DONE;
-    if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
     // The observation is stale if a backup has restarted the stack since, or if the node has failed.
-    if ((wasLocked && !isLockedExclusively(deps, name)) || monitor.isOutdated(index.observed, mark))
+    if (
+      (wasLocked && !isLockedExclusively(deps, name)) ||
+      this.#isStale(run) ||
+      monitor.isOutdated(index.observed, mark)
+    )
       return this.#reconcileSnapshot(name, triggers);
     if (evaluation.kind === 'refused' && evaluation.stack === null) {
       if (revision.isRequestStack(name)) return reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
@@ -172,6 +185,20 @@ export class StackReconciler {
     return this.#reconcileEvaluated(run, evaluation);
   }
 
+  #isStale({ name, activities }: Reconcile): boolean {
+    return this.#activities.mark(name) !== activities;
+  }
+
+  /** Whether the stack runs its deployed version, except for what a backup has stopped and for other drift. */
+  #isBackingUp(evaluated: EvaluatedStack): boolean {
+    const { deps, ctx } = this.#scope;
+    const { name, index, resolved, diff } = evaluated;
+    if (!isAtAppliedState(evaluated) || getGuardedOperation(evaluated) === 'revert') return false;
+    if (isQuiescedByBackup(ctx, name)) return true;
+    const stopped = listBackupStops(deps, name, listProjectContainers(index, resolved.desired.project));
+    return stopped.size > 0 && diff.changes.length > 0;
+  }
+
   /** Keeps the status of a stack that is not ready anyway, because setting it again later would repeat its event. */
   #reportBackup(name: string): ReconcileResult {
     const { deps, reporter } = this.#scope;
@@ -191,6 +218,7 @@ export class StackReconciler {
     const index = await this.#parts.monitor.observeStack(run.name);
     if (!index) return DONE;
     const evaluated = blockage.evaluated && (await ctx.evaluator.reevaluate(blockage.evaluated, index));
+    if (this.#isStale(run)) return DONE;
     if (evaluated && blockage.evaluated && isAtAppliedState(evaluated)) {
       // A heal is what failed, so the services that it did not repair wait for its retry.
       const unrepaired = blockage.evaluated.diff.changes.map(({ service }) => service);
@@ -220,7 +248,7 @@ export class StackReconciler {
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
     const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
     const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
-    if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
+    if (!drifted && !this.#isStale(run)) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
     await this.#partialHealer.abandonStops(name, blockage, index);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
     // No event tells that the tasks of a paused update have stayed up for long enough.
@@ -251,6 +279,7 @@ export class StackReconciler {
     const { deps, ctx, revision, reporter } = this.#scope;
     const { name, stack } = evaluated;
     const predecessorWindows = await listPredecessorWindows(ctx, evaluated, run.snapshot);
+    if (this.#isStale(run)) return { kind: 'after', ms: 0 };
     const interrupted = this.#parts.recovery.takeInterruptedHookFault(
       name,
       evaluated.resolved.desired.digest,
@@ -262,18 +291,36 @@ export class StackReconciler {
     const facts = collectStackFacts(deps, evaluated, findHold(run.restoring), blocker);
     const decision = decide({ ...facts, predecessorWindows }, CONTROLLER_POLICY);
     const grace = this.#partialHealer.trackStops(evaluated);
+    if (!facts.hold && this.#isBackingUp(evaluated)) {
+      await this.#partialHealer.healAround(evaluated, [], run.trigger);
+      return run.blockage ? DONE : this.#reportBackup(name);
+    }
     if (decision.kind === 'skip') return this.#report(run, evaluated, decision.outcome);
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
     if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait' && run.blockage) return this.#report(run, evaluated, decision.outcome);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
-    const isBesideJob = decision.kind === 'deploy' && BLOCKING_STATES.job(deps, { stack: name }) !== null;
-    const ignoresJobs = overtakesJobs(deps, evaluated) && !(isBesideJob && (await this.#mayHealFirst(evaluated)));
-    const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring, ignoresJobs });
+    const operation = decision.kind === 'deploy' ? 'deploy' : getGuardedOperation(evaluated);
+    const subject = { stack: name, restoring: run.restoring };
+    const healsFirst =
+      operation === 'deploy' && findBlocker(deps, operation, subject) !== null && (await this.#mayHealFirst(evaluated));
+    const blocked = findBlocker(deps, operation, {
+      ...subject,
+      ignoresJobs: overtakesJobs(deps, evaluated) && !healsFirst,
+    });
     if (!run.blockage) stopCorrectedJobs(deps, evaluated);
     const job = blocked?.data['job'];
-    if (typeof job === 'string')
-      return this.#reportBlocked(run, evaluated.index, evaluated, { kind: 'waiting-for-job', job });
+    const activity =
+      typeof job === 'string' ? ({ kind: 'job', job, sinceMs: blocked?.sinceMs ?? 0 } as const) : blocked?.activity;
+    if (activity) {
+      const outcome = { kind: 'waiting-for-activity', activity } as const;
+      this.#activities.queueOnChange(name, run.activities);
+      if (operation === 'heal') await this.#partialHealer.healAround(evaluated, [], run.trigger);
+      const remedy = healsFirst || isAutomaticRetry(deps, evaluated) ? null : findRemedy(deps, evaluated);
+      if (operation === 'heal' || run.blockage || (remedy && cancelForRemedy(deps, remedy)))
+        return this.#report(run, evaluated, outcome);
+      return this.#reportBlocked(run, evaluated.index, evaluated, outcome);
+    }
     // The resync that follows the request deploys the stack.
     if (blocked) return this.#report(run, evaluated, { kind: 'held', reason: blocked.reason });
     // An interrupted heal may itself have stopped the containers.
@@ -289,8 +336,8 @@ export class StackReconciler {
       });
     }
     this.#report(run, evaluated, { kind: 'progressing' });
-    // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
-    // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
+    // Another process has the lease. This must not count as a failure, because the backoff would ignore the events of
+    // the stack, for minutes after a long wait.
     if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
     reporter.log(`${decision.kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${run.trigger})`, {
       stack: name,
@@ -302,11 +349,13 @@ export class StackReconciler {
     return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
   }
 
-  /** A stack that has only lost a container needs no fix, so its deploy overtakes a job only if no heal helps. */
+  /** A stack that has only lost a container needs no fix, so its deploy overtakes other work only if no heal helps. */
   async #mayHealFirst({ name, index, attempt, rolledBackFrom }: EvaluatedStack): Promise<boolean> {
     const { deps, ctx } = this.#scope;
     const drifted = attempt || rolledBackFrom ? null : await ctx.revisions.evaluateAppliedDrift(name, index);
-    return drifted !== null && decide(collectStackFacts(deps, drifted, null), CONTROLLER_POLICY).kind === 'heal';
+    if (!drifted || decide(collectStackFacts(deps, drifted, null), CONTROLLER_POLICY).kind !== 'heal') return false;
+    const stopped = listBackupStops(deps, name);
+    return drifted.diff.changes.some(({ service }) => !stopped.has(service));
   }
 
   /** Returns the deploy's error, or null if it succeeded. */

@@ -21,11 +21,20 @@ import { FleetReader } from './source/fleet-reader.ts';
 
 type CreateArchive = (stack: string, signal: AbortSignal) => Promise<void>;
 
+/** How a deploy shares its stack with other work while it rehearses. */
+export interface RehearsalTurn {
+  /** Runs `work` without the stack's lease. */
+  leave<T>(work: () => Promise<T>): Promise<T>;
+  /** Waits for the jobs and backups that have started meanwhile. */
+  take(): Promise<void>;
+}
+
 export type RehearseUpdate = (
   update: EvaluatedStack,
   options: {
     readonly signal: AbortSignal;
     readonly note: (line: string) => void;
+    readonly turn: RehearsalTurn;
     readonly timeoutMs: number | null;
     /** A result that passed is always reused. */
     readonly reusesFailure: boolean;

@@ -1,9 +1,7 @@
 // Leases allow one writer per stack. This file decides which operations of one process may share them.
 import { Fault } from '../core/fault.ts';
-import { findLease, type LeaseOwner, StackLease } from './stack-lease.ts';
-import type { State } from './state.ts';
-
-type LeaseDependencies = LeaseOwner & { readonly state: State };
+import { assertNoActivityInTheWay, isLeaseHeld, type LeaseDependencies, listActivities } from './activities.ts';
+import { describeLock, StackLease } from './stack-lease.ts';
 
 /** By default, nested operations share a lease, which is released when the last one ends. */
 export interface LeaseSharing {
@@ -11,6 +9,8 @@ export interface LeaseSharing {
   readonly outermost?: boolean;
   /** Like `outermost`, and no later operation can join this lease either. */
   readonly exclusive?: boolean;
+  /** Set by a caller that asks the table of blockers. Any other is refused while a backup or rehearsal is in the way. */
+  readonly isBesideActivities?: boolean;
 }
 
 export interface HeldLeases {
@@ -18,16 +18,13 @@ export interface HeldLeases {
   release(): void;
 }
 
-/** Whether a process that may still be running holds the stack's lease. */
-export function isLocked({ store, state, clock, settings }: LeaseDependencies, stack: string): boolean {
-  if (state.heldLeases.has(stack)) return true;
-  const lease = findLease(store, stack);
-  return lease !== undefined && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner);
-}
+/** Whether a process that may still be running works on the stack: it holds the lease, or has an activity in the way. */
+export const isLocked = (deps: LeaseDependencies, stack: string): boolean =>
+  isLeaseHeld(deps, stack) || listActivities(deps, stack).some(({ isInTheWay }) => isInTheWay);
 
 /** Whether even a nested operation of this process would be refused the lease. */
 export function isLockedExclusively(deps: LeaseDependencies, stack: string): boolean {
-  return deps.state.heldLeases.get(stack)?.isExclusive ?? isLocked(deps, stack);
+  return deps.state.heldLeases.get(stack)?.isExclusive ?? isLeaseHeld(deps, stack);
 }
 
 /**
@@ -37,14 +34,14 @@ export function isLockedExclusively(deps: LeaseDependencies, stack: string): boo
 export function acquireLeases(
   deps: LeaseDependencies,
   stacks: readonly string[],
-  { exclusive = false, outermost = false }: LeaseSharing = {},
+  { exclusive = false, outermost = false, isBesideActivities = false }: LeaseSharing = {},
 ): HeldLeases {
   const { heldLeases } = deps.state;
   const leases: StackLease[] = [];
   const release = (): void => {
     for (const lease of leases.splice(0)) {
       if (--lease.holders > 0) continue;
-      heldLeases.delete(lease.stack);
+      if (heldLeases.get(lease.stack) === lease) heldLeases.delete(lease.stack);
       lease.release();
     }
   };
@@ -66,7 +63,7 @@ export function acquireLeases(
         );
       const existing = heldLeases.get(stack);
       if (existing && (exclusive || outermost || existing.isExclusive))
-        throw new Fault('LOCK_HELD', `stack ${stack} is locked by another operation of this process`, {
+        throw new Fault('LOCK_HELD', describeLock(deps.store, stack, 'another operation of this process'), {
           data: { stack, owner: deps.settings.owner },
         });
       // Acquiring a shared lease again would hide that it was broken in the meantime.
@@ -75,6 +72,7 @@ export function acquireLeases(
       lease.holders++;
       heldLeases.set(stack, lease);
       leases.push(lease);
+      if (!isBesideActivities && !existing) assertNoActivityInTheWay(deps, stack);
     }
   } catch (error) {
     release();

@@ -5,7 +5,7 @@ const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: 
   values.map((value) => ('key' in value ? value.key : value.prefix));
 
 /** They describe this host's processes and deliveries, or belong with the ledger. */
-export const listUnsavedKeys = ({ controller, source, archive, notify, stack }: State): readonly string[] =>
+export const listUnsavedKeys = ({ controller, source, archive, notify, stack, activity }: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
     controller.pendingTriggers,
@@ -18,6 +18,7 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack }: 
     archive.drillClaims,
     stack.jobLogs,
     stack.jobWaiters,
+    ...Object.values(activity),
     source.statusPublication,
     source.pushes,
     source.statementIndexes,

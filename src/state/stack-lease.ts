@@ -1,5 +1,7 @@
 // One stack's lease while this process holds it: acquires it, renews it and detects its loss.
+
 import { Fault } from '../core/fault.ts';
+import { formatSince } from '../core/status/activity.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Lease, Store } from '../ports/store.ts';
 import { createLeaseLostFault, type LeaseGuard } from './lease-scope.ts';
@@ -21,7 +23,9 @@ export const findLease = (store: Store, stack: string): Lease | undefined => sto
 
 /** Guards all leases of an operation with one signal, and with one read of the store for each check. */
 export const combineLeases = (store: Store, leases: readonly StackLease[]): LeaseGuard => ({
-  stacks: leases.map((lease) => lease.stack),
+  get stacks() {
+    return leases.flatMap((lease) => (lease.isLent ? [] : lease.stack));
+  },
   lost: AbortSignal.any(leases.map((lease) => lease.lost)),
   assertHeld() {
     this.lost.throwIfAborted();
@@ -40,20 +44,44 @@ export class StackLease implements LeaseGuard {
   readonly #deps: LeaseOwner;
   readonly #lost = new AbortController();
   readonly lost = this.#lost.signal;
-  readonly #heartbeat: NodeJS.Timeout;
+  #heartbeat: NodeJS.Timeout | undefined;
   /** Monotonic, so that a correction of the system time does not look like a pause. */
-  #renewedAt: number;
+  #renewedAt = 0;
   #isReleased = false;
+  #isLent = false;
 
   /** Throws LOCK_HELD with the owner's name. */
   constructor(deps: LeaseOwner, stack: string, isExclusive: boolean) {
-    acquireStoredLease(deps, stack);
     this.#deps = deps;
     this.stack = stack;
     this.#name = leaseName(stack);
     this.isExclusive = isExclusive;
+    this.reclaim();
+  }
+
+  get isLent(): boolean {
+    return this.#isLent;
+  }
+
+  /** Frees the stack until `reclaim`. The operation goes on, and must not change the stack meanwhile. */
+  lend(): void {
+    this.assertHeld();
+    this.release();
+    this.#isLent = true;
+  }
+
+  /** Throws LOCK_HELD with the owner's name. */
+  reclaim(): void {
+    acquireStoredLease(this.#deps, this.stack);
+    this.#isReleased = false;
+    this.#isLent = false;
     this.#renewedAt = performance.now();
     this.#heartbeat = setInterval(() => this.#renew(), HEARTBEAT_MS).unref();
+  }
+
+  /** Counts a lease that was lent and has not come back as lost. */
+  giveUp(): void {
+    this.#lose('other work has kept it');
   }
 
   assertHeld(leases?: LeasesByName): void {
@@ -74,6 +102,7 @@ export class StackLease implements LeaseGuard {
   }
 
   release(): void {
+    if (this.#isLent) return;
     this.#isReleased = true;
     clearInterval(this.#heartbeat);
     try {
@@ -110,11 +139,21 @@ export class StackLease implements LeaseGuard {
     this.#lost.abort(
       createLeaseLostFault(
         this.#name,
-        `aborted after losing the lock of stack ${this.stack}: ${cause}`,
+        `aborted after losing the lock of stack ${this.stack.replace(/\/@.*/, '')}: ${cause}`,
         'run the command again, or let the controller resume the interrupted work',
       ),
     );
   }
+}
+
+/** Says who holds the stack's lease, for which operation, and since when. */
+export function describeLock(store: Store, stack: string, owner: string): string {
+  const lease = findLease(store, stack);
+  const run = store
+    .runs({ stack, outcome: 'running' })
+    .find(({ startedAtMs }) => startedAtMs >= (lease?.acquiredAtMs ?? 0));
+  const since = lease ? ` ${formatSince(lease.acquiredAtMs)}` : '';
+  return `stack ${stack} is locked by ${owner}${since}${run ? ` (${run.operation})` : ''}`;
 }
 
 function acquireStoredLease({ store, clock, settings }: LeaseOwner, stack: string): void {
@@ -127,7 +166,7 @@ function acquireStoredLease({ store, clock, settings }: LeaseOwner, stack: strin
     if (acquire()) return;
   }
   const owner = findLease(store, stack)?.owner;
-  throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${owner ?? 'another process'}`, {
+  throw new Fault('LOCK_HELD', describeLock(store, stack, owner ?? 'another process'), {
     data: { stack, owner: owner ?? '' },
   });
 }

@@ -8,6 +8,7 @@ import { createHookJournal } from './hook-journal.ts';
 import { ReconcileTriggers } from './reconcile-triggers.ts';
 import { bufferValues } from './repository.ts';
 import { RunResults } from './run-results.ts';
+import { type ActivityScope, defineActivityScope } from './scopes/activity.ts';
 import { type ArchiveScope, defineArchiveScope } from './scopes/archive.ts';
 import { type ControllerScope, defineControllerScope } from './scopes/controller.ts';
 import { defineNotifyScope, type NotifyScope } from './scopes/notify.ts';
@@ -21,6 +22,7 @@ import type { ClearOccasion } from './stack-repository.ts';
 
 export class State {
   readonly stack: StackScope;
+  readonly activity: ActivityScope;
   readonly source: SourceScope;
   readonly volume: VolumeScope;
   readonly archive: ArchiveScope;
@@ -46,6 +48,7 @@ export class State {
     const store = fenceStore(unfenced);
     this.#store = store;
     this.stack = defineStackScope(store);
+    this.activity = defineActivityScope(store);
     this.source = defineSourceScope(store);
     this.volume = defineVolumeScope(store);
     this.archive = defineArchiveScope(store);

@@ -51,7 +51,14 @@ export interface StackState {
 type StackFacts = Pick<StackSummary, 'conditions' | 'backup' | 'jobs'>;
 
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
-const WORKING_REASONS: readonly Reason[] = ['Progressing', 'Superseded', 'BackingUp', 'OutsideWindow', 'WaitingForJob'];
+const WORKING_REASONS: readonly Reason[] = [
+  'Progressing',
+  'Superseded',
+  'BackingUp',
+  'OutsideWindow',
+  'WaitingForJob',
+  'WaitingForBackup',
+];
 /** The stack is not ready for these reasons although it runs what git declares. */
 const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp'];
 

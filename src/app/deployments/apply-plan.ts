@@ -20,6 +20,7 @@ import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { findFollowUpWork } from './follow-up.ts';
+import { makeWayForRemedies } from './make-way.ts';
 import { baseDeployOptions, type PlanView } from './plan.ts';
 import {
   concludeDeploy,
@@ -72,7 +73,8 @@ export async function applyPlan(
     note(`stopped ${stack}, which a stack on another node has replaced`);
   // A stack may have been suspended since the plan was shown.
   const held = await findHolds(ctx, view.evaluations, view.snapshot, withoutData);
-  const work = view.work.filter((planned) => !held.has(planned.name));
+  const due = view.work.filter((planned) => !held.has(planned.name));
+  const work = await makeWayForRemedies(ctx, due, { signal: options.stop ?? options.signal, note });
   await updateIdleStatuses(ctx, view, work, held);
   const failures = new Map<string, Fault>();
   const revision = view.snapshot.revision.commit;

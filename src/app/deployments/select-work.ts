@@ -65,7 +65,7 @@ export async function findHolds(
   }
   const restoring = listUnfinishedRestores(deps);
   const findBlockedWork = (evaluated: EvaluatedStack): Hold | null => {
-    const subject = { stack: evaluated.name, restoring, ignoresJobs: true };
+    const subject = { stack: evaluated.name, restoring, ignoresJobs: true, ignoresActivities: true };
     const blocker = needsWork(evaluated) ? findBlocker(deps, getDeployKind(evaluated), subject) : null;
     return blocker && toHold(deps, blocker);
   };

@@ -76,10 +76,10 @@ export class SummaryCache {
     const conditions = store.allConditions();
     const holds = store.allHolds();
     const applied = new Map(store.allApplied().map((record) => [record.stack, record]));
-    const leased = new Set(store.leases().map(({ name }) => name));
+    const leased = new Set(store.leases().map(({ name }) => name.split('/', 2).join('/')));
     const nowMs = clock.nowMs();
     const isFull = this.#ctx.deps.disks?.isStateFull();
-    // A backup changes the summary while it holds the lease, and once more when it ends.
+    // Work changes the summary while it holds a lease of the stack or one below it, and once more when it ends.
     const isLeased = (name: string): boolean => state.heldLeases.has(name) || leased.has(leaseName(name));
     const listRecords = (name: string) => [
       conditions.get(name),

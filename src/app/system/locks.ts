@@ -1,7 +1,9 @@
 // Lists and breaks leases.
+
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Lease } from '../../ports/store.ts';
+import { ACTIVITY_SLOTS, toActivityId } from '../../state/records/activity.ts';
 import { leaseName } from '../../state/stack-lease.ts';
 import type { StackInput } from '../call.ts';
 
@@ -26,14 +28,16 @@ export function listLocks(ctx: OperationContext): readonly LockStatus[] {
   }));
 }
 
-/** Breaks a stack's lease. Without `force`, throws LOCK_HELD if the owner may still be running. */
+/** Breaks the leases of a stack and of its activities. Without `force`, throws LOCK_HELD if an owner may still be running. */
 export function unlockStack(ctx: OperationContext, { stack, force }: UnlockInput): UnlockResult {
-  const lease = listLocks(ctx).find((entry) => entry.name === leaseName(stack));
-  if (!lease) return { stack, unlocked: false };
-  if (!force && lease.state === 'held')
-    throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${lease.owner}, which may still be running`, {
-      data: { stack, owner: lease.owner, until: new Date(lease.expiresAtMs).toISOString() },
+  const names = [stack, ...ACTIVITY_SLOTS.map((slot) => toActivityId(stack, slot))].map(leaseName);
+  const leases = listLocks(ctx).filter(({ name }) => names.includes(name));
+  if (leases.length === 0) return { stack, unlocked: false };
+  const held = force ? undefined : leases.find(({ state }) => state === 'held');
+  if (held)
+    throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${held.owner}, which may still be running`, {
+      data: { stack, owner: held.owner, until: new Date(held.expiresAtMs).toISOString() },
     });
-  ctx.deps.store.breakLease(lease.name);
+  for (const { name } of leases) ctx.deps.store.breakLease(name);
   return { stack, unlocked: true };
 }

@@ -38,6 +38,7 @@ export const REASONS = [
   'BackingUp',
   'OutsideWindow',
   'WaitingForJob',
+  'WaitingForBackup',
   'PruneGuarded',
   'HookFailed',
   'RehearsalFailed',

@@ -13,7 +13,14 @@ export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'si
   readonly isRetrying: boolean;
 }
 
-const WAITING: ReadonlySet<Reason> = new Set(['Suspended', 'Stopped', 'Held', 'OutsideWindow', 'WaitingForJob']);
+const WAITING: ReadonlySet<Reason> = new Set([
+  'Suspended',
+  'Stopped',
+  'Held',
+  'OutsideWindow',
+  'WaitingForJob',
+  'WaitingForBackup',
+]);
 const IN_PROGRESS: ReadonlySet<Reason> = new Set(['Progressing', 'BackingUp', 'Superseded', 'Unknown']);
 
 /** The help for reasons that no error code explains. `STACK` stands for the stack's ID. */
@@ -25,7 +32,8 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   Suspended: 'run `windlass resume STACK`, or remove `suspend` from its stack.yaml',
   Stopped: 'run `windlass stack start STACK`',
   Held: 'check that the data is as it should be, then run `windlass resume STACK`',
-  WaitingForJob: 'wait for the job, or push a change to its command, which stops it',
+  WaitingForJob: 'wait for the job, or end it with `windlass stack cancel STACK`',
+  WaitingForBackup: 'wait for the backup, or end it with `windlass stack cancel STACK`',
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
   RolledBack: 'push a commit that fixes the stack, or run `windlass resume STACK` to try the same one again',

@@ -2,6 +2,7 @@
 
 import type { FaultCode } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
+import type { Activity } from './activity.ts';
 import type { Condition, Reason } from './condition.ts';
 import type { RejectionReason } from './rejection.ts';
 
@@ -27,7 +28,7 @@ export type Outcome =
   | { readonly kind: 'backing-up' }
   | ({ readonly kind: 'waiting' } & UnreadyDependency)
   | { readonly kind: 'outside-window'; readonly nextOpenMs: number; readonly isLowerBound?: true }
-  | { readonly kind: 'waiting-for-job'; readonly job: string }
+  | { readonly kind: 'waiting-for-activity'; readonly activity: Pick<Activity, 'kind' | 'job' | 'sinceMs'> }
   | { readonly kind: 'prune-guarded'; readonly message: string }
   | { readonly kind: 'superseded' }
   | HoldOutcome<'suspended'>

@@ -17,6 +17,7 @@ const BENIGN_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Held',
   'OutsideWindow',
   'WaitingForJob',
+  'WaitingForBackup',
   'DependencyNotReady',
   'Progressing',
   'Superseded',
@@ -30,6 +31,7 @@ const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Held',
   'OutsideWindow',
   'WaitingForJob',
+  'WaitingForBackup',
   'DependencyNotReady',
 ]);
 const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);

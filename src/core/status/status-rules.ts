@@ -3,6 +3,7 @@
 import { isEngineUnaccepted } from '../engine-availability.ts';
 import { FAULTS } from '../fault.ts';
 import { type Diagnostic, summarizeDiagnostics } from '../spec/diagnostic.ts';
+import { formatSince, nameActivity } from './activity.ts';
 import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
@@ -39,10 +40,8 @@ function ruleFor<K extends OutcomeKind>(
 }
 /** Health events normally trigger a reconcile. This delay is the fallback for a missed event. */
 const HEALTH_RECHECK_MS = 5_000;
-/** No engine event marks the end of a backup. */
-const BACKUP_RECHECK_MS = 1_000;
-/** The end of a job normally triggers a reconcile. The stack may also begin to fail, which ends the wait. */
-const JOB_RECHECK_MS = 10_000;
+/** The end of a backup, rehearsal or job normally triggers a reconcile. The stack may also begin to fail, which ends the wait. */
+const ACTIVITY_RECHECK_MS = 10_000;
 
 const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';
 
@@ -86,7 +85,7 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'a stack whose services a backup has quiesced is not ready, but has neither failed nor drifted',
     result: (_, facts) =>
       progress(keepFailureOrUnknown(facts, 'BackingUp', 'a backup has stopped or paused services'), 'BackingUp', {
-        afterMs: BACKUP_RECHECK_MS,
+        afterMs: ACTIVITY_RECHECK_MS,
       }),
   }),
   ruleFor(['invalid'], {
@@ -133,9 +132,20 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'a change whose window never opens waits for a new revision',
     result: () => wait('OutsideWindow', 'no deploy window will open again', 'never'),
   }),
-  ruleFor(['waiting-for-job'], {
-    description: 'a change waits until a running job has ended',
-    result: ({ job }) => wait('WaitingForJob', `waiting for job ${job}`, { afterMs: JOB_RECHECK_MS }),
+  ruleFor(['waiting-for-activity'], {
+    description:
+      'a change waits until a running job, backup or rehearsal has ended, and an earlier failure stays visible',
+    result: ({ activity }, facts) => {
+      const { kind, sinceMs } = activity;
+      const message = `waiting for ${nameActivity(activity)}, which has been running ${formatSince(sinceMs)}`;
+      const requeue = { afterMs: ACTIVITY_RECHECK_MS };
+      if (kind === 'job') return wait('WaitingForJob', message, requeue);
+      const reason = kind === 'backup' ? 'WaitingForBackup' : 'Progressing';
+      const ready = keepFailureOrUnknown(facts, reason, message);
+      return ready === facts.ready || kind !== 'backup'
+        ? progress(ready, reason, requeue)
+        : wait(reason, message, requeue);
+    },
   }),
   ruleFor(['superseded'], {
     description: 'a superseded deploy is requeued immediately',

@@ -5,6 +5,7 @@ import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { listScaledServices } from '../../core/hook/running-hooks.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -23,15 +24,15 @@ import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
+import { explainAbort } from '../guards/explain-abort.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
-import { withStackRun } from '../guards/with-stack-run.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
+import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { endAbandonedPhases, endPostPhase, withRemarks } from '../hooks/end-open-phases.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
@@ -42,9 +43,9 @@ import {
   selectResticSources,
   unmarkDumpedServers,
 } from './backup-sources.ts';
-import { findBackupSubject } from './backup-subject.ts';
+import { type BackupTurn, type TurnOptions, withBackupTurn } from './backup-turn.ts';
 import { createBlobWriter, readLastManifest } from './blob-writer.ts';
-import { buildManifest } from './build-manifest.ts';
+import { prepareManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
 import { listUnreadPaths } from './capture/rebuilt-folders.ts';
@@ -56,21 +57,10 @@ import { ReusablePayloads } from './reusable-payloads.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
 import { openSwarmBackup } from './swarm/backup-context.ts';
 
-export interface BackupOptions {
-  readonly signal: AbortSignal;
-  readonly note?: (line: string) => void;
+export interface BackupOptions extends TurnOptions {
   readonly onTransfer?: TransferListeners['onTransfer'];
-  readonly purpose?: 'backup' | 'safety';
-  readonly trigger?: string;
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
-  /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
-  readonly isNested?: boolean;
-  /**
-   * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
-   * post-backup hooks if it restarts the stack.
-   */
-  readonly move?: string;
   /** The volume names and paths that the move does not take along. */
   readonly skipped?: readonly string[];
 }
@@ -100,29 +90,13 @@ export const createBackupAction =
  */
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
-  const { deps } = ctx;
-  // A scheduled backup stays due instead, because a wait would keep its stack from being healed.
-  const endTurn = options.isNested || options.trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
-  // A failed move archives its target, whose first deploy has not succeeded.
-  const isRescue = options.isNested === true && options.move !== undefined;
-  const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
-  if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
-  const { signal, isNested, move: request } = options;
-  endTurn?.();
-  return withStackRun(
-    deps,
-    { operation: isNested ? 'backup-step' : 'backup', stack, request, desired: applied.desired },
-    { signal, leases: isNested ? [] : [stack], exclusive: true, fallback: 'ARCHIVE_FAILED' },
-    (signal, run) =>
-      runBackup(ctx, applied, { ...options, signal }, run).catch(async (error: unknown) => {
-        if (isNested) throw error;
-        const remarks = await endPostPhase(
-          ctx,
-          { stack, operation: 'backup' },
-          { note: options.note, ended: run.addHook },
-        );
-        throw withRemarks(asFault(error, 'ARCHIVE_FAILED'), remarks);
-      }),
+  return withBackupTurn(ctx, stack, options, (applied, turn, run) =>
+    runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
+      if (options.isNested || !turn.isInTheWay) throw error;
+      const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
+      const owner = { stack, operation: 'backup' } as const;
+      throw withRemarks(fault, await endPostPhase(ctx, owner, { note: options.note, ended: run.addHook }));
+    }),
   );
 }
 
@@ -130,25 +104,34 @@ async function runBackup(
   ctx: OperationContext,
   applied: Applied,
   options: BackupOptions,
+  turn: BackupTurn,
   run: RunRecorder,
 ): Promise<BackupResult> {
   const { state, clock } = ctx.deps;
   const { signal, purpose = 'backup', trigger = 'cli' } = options;
   const { stack, revision, desired } = applied;
-  const { startedAtMs } = run.start({ operation: 'backup', trigger, revision, digest: desired.digest, hooks: [] });
-  if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
-  await unquiesceStack(ctx, stack, signal, options.move);
-  const subject = await loadDeployedSubject(ctx, applied, signal);
-  if (!options.isNested && subject.stack.hooks['post_backup']?.length) {
-    await endAbandonedPhases(ctx, stack, { signal, note: options.note, ended: run.addHook });
-    openPostPhase(ctx.deps, { stack, operation: 'backup', ...(options.move && { request: options.move }) });
-  }
+  const startRun = () => run.start({ operation: 'backup', trigger, revision, digest: desired.digest, hooks: [] }).id;
+  const subject = await turn.begin(startRun, async (signal) => {
+    if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], { ...options, signal });
+    await unquiesceStack(ctx, stack, signal, options.move);
+    const subject = await loadDeployedSubject(ctx, applied, signal);
+    turn.hasPostHooks = !options.isNested && Boolean(subject.stack.hooks['post_backup']?.length);
+    if (turn.hasPostHooks) {
+      await endAbandonedPhases(ctx, stack, { signal, note: options.note, ended: run.addHook });
+      openPostPhase(ctx.deps, { stack, operation: 'backup', ...(options.move && { request: options.move }) });
+    }
+    return subject;
+  });
+  const { startedAtMs } = run.record;
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   await probeMainStore(ctx.deps);
   if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
   const restartFaults: Fault[] = [];
   const work = (isCold = options.move !== undefined) =>
-    writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
+    writeArchive(ctx, subject, isCold, options, turn, (fault) => void restartFaults.push(fault));
+  const keepScaledFromHeals = (phase: 'pre_backup' | 'post_backup'): Promise<void> =>
+    turn.keepFromHeals(listScaledServices(renderPhaseActions(subject.stack, subject.snapshot, phase)));
+  if (!options.isNested) await keepScaledFromHeals('pre_backup');
   const result = options.isNested
     ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook))).catch(
         (error: unknown) => {
@@ -167,12 +150,20 @@ async function runBackup(
           ended: run.addHook,
           ...(options.move === undefined ? {} : { completed: SKIP_POST_BACKUP }),
         },
-        work,
+        async () => {
+          await turn.keepFromHeals([]);
+          const result = await work();
+          await keepScaledFromHeals('post_backup');
+          return result;
+        },
       );
   // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
   if (purpose === 'backup') {
     const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
-    state.stack.lastBackups.put(stack, last);
+    const other = state.stack.lastBackups.get(stack);
+    // A deploy may have taken a newer backup while this one was being stored.
+    const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
+    if (!isOvertaken) state.stack.lastBackups.put(stack, last);
     // An archive may be all that the rehearsal lacked.
     if (ctx.deps.store.attempt(stack)?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE')
       resetOneShotAttempts(ctx.deps, stack);
@@ -236,6 +227,7 @@ async function writeArchive(
     isFull = false,
     isNested = false,
   }: BackupOptions,
+  turn: BackupTurn,
   onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
   const { stack, resolved } = subject;
@@ -314,13 +306,9 @@ async function writeArchive(
       const label = `${identity.kind} ${location.name}`;
       return { source, label, identity, exclude: listUnreadPaths(entry), services, plain: restic !== null, store };
     });
-    const describeArchive = async (read: readonly PayloadRecord[]) => {
-      if (hasOwnJobs) assertDumpWritten(read, capture);
-      const records = [...unmarkDumpedServers(read, capture, dumps), ...dumps.dumped.map(({ payload }) => payload)];
-      await confirmResticPayloads(deps, stack.name, records, signal);
-      const manifest = await buildManifest(ctx, subject, appBackup, {
+    const describeArchive = async () => {
+      const completeManifest = await prepareManifest(ctx, subject, appBackup, {
         purpose,
-        records,
         capture,
         databases: dumps.dumped.map(({ database }) => database),
         restoreJobs: settings.restore ?? [],
@@ -328,12 +316,17 @@ async function writeArchive(
         sealed,
         engine: swarm?.engine,
         writer,
-        project: await startStoringProject(),
       });
-      const { bytes } = encodeManifest(
-        swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, locations) } : manifest,
-      );
-      return { manifest, bytes };
+      return async (read: readonly PayloadRecord[]) => {
+        if (hasOwnJobs) assertDumpWritten(read, capture);
+        const records = [...unmarkDumpedServers(read, capture, dumps), ...dumps.dumped.map(({ payload }) => payload)];
+        await confirmResticPayloads(deps, stack.name, records, signal);
+        const manifest = completeManifest(records, await startStoringProject());
+        const { bytes } = encodeManifest(
+          swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, locations) } : manifest,
+        );
+        return { manifest, bytes };
+      };
     };
     const input: ReadSourcesInput = {
       stack: stack.name,
@@ -345,6 +338,8 @@ async function writeArchive(
         findOtherWriters(ctx, { desired, locations: capture.locations, findSwarmNode: swarm?.findHostname }, signal),
       reusable,
       move,
+      turn,
+      confirmRead: async () => swarm?.assertUnmoved(locations),
       signal,
       note,
       onTransfer,
@@ -355,7 +350,6 @@ async function writeArchive(
     const records = manifest.payloads;
     // A cancellation ends the wait for the services, so their health is unknown.
     if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
-    await swarm?.assertUnmoved(locations);
     if (restartFault) onRestartFault(restartFault);
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();

@@ -35,13 +35,16 @@ import type { StoredProject } from './store-project.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
-export async function buildManifest(
+/**
+ * Reads all that the manifest says about the live stack, which may be deployed again while its data is being stored.
+ * The returned function adds what was stored.
+ */
+export async function prepareManifest(
   ctx: OperationContext,
   subject: HookSubject,
   appBackup: Backup | null,
   contents: {
     readonly purpose: 'backup' | 'safety';
-    readonly records: readonly PayloadRecord[];
     readonly capture: CapturePlan;
     readonly databases: readonly DatabaseRecord[];
     readonly restoreJobs: readonly string[];
@@ -50,14 +53,13 @@ export async function buildManifest(
     /** The engine whose version is recorded, if not that of the stack's node. */
     readonly engine?: Dependencies['engine'] | undefined;
     readonly writer: BlobWriter;
-    readonly project: StoredProject;
   },
-): Promise<Manifest> {
+): Promise<(records: readonly PayloadRecord[], project: StoredProject) => Manifest> {
   const { deps } = ctx;
   const { clock, settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { writer, project, records, capture, databases } = contents;
+  const { writer, capture, databases } = contents;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
@@ -66,12 +68,13 @@ export async function buildManifest(
     applied && !upgrade
       ? readAppliedImages(applied, index)
       : observeImages(desired, upgrade ? { [upgrade.service]: upgrade.image } : {}, index);
-  const volumes = capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {
-    const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
-    if (isUndeclared && payload === null) return [];
-    const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
-    return { key, name, external, driver, driverOpts: { ...driverOpts }, labels: { ...labels }, payload };
-  });
+  const listVolumes = (records: readonly PayloadRecord[]) =>
+    capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {
+      const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
+      if (isUndeclared && payload === null) return [];
+      const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
+      return { key, name, external, driver, driverOpts: { ...driverOpts }, labels: { ...labels }, payload };
+    });
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
   // An app's own jobs keep their full first boot.
@@ -83,10 +86,14 @@ export async function buildManifest(
     hasReplay,
     hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0,
   });
-  return {
+  const declaration = await describeDeclaration(deps, subject, contents.sealed.size > 0);
+  const origin = await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay);
+  const vault = await sealVaultValues(deps, subject, writer.put);
+  const madeAtMs = clock.nowMs();
+  return (records, project) => ({
     format: 'windlass-archive',
     version: hasReplay || records.some(({ ownerBase }) => ownerBase) ? MANIFEST_VERSION : FILES_MANIFEST_VERSION,
-    madeAtMs: clock.nowMs(),
+    madeAtMs,
     stack: stack.name,
     payloads: [...records],
     purpose: contents.purpose,
@@ -94,7 +101,7 @@ export async function buildManifest(
     node: stack.node,
     runtime: stack.runtime,
     revision: { source: snapshot.revision.source, ref: snapshot.revision.ref, commit: snapshot.revision.commit },
-    ...(await describeDeclaration(deps, subject, contents.sealed.size > 0)),
+    ...declaration,
     ...project,
     ...(requested ? { requestedPorts: copyPorts(requested) } : {}),
     images: desired.services.map((service) => {
@@ -108,13 +115,13 @@ export async function buildManifest(
         imageId: image?.id ?? (pin?.digest ? pin.id : null),
       };
     }),
-    volumes,
+    volumes: listVolumes(records),
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),
-    ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay)),
+    ...origin,
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
-    vault: await sealVaultValues(deps, subject, writer.put),
+    vault,
     boot,
     restoreJobs: [...contents.restoreJobs],
     ...(hasReplay && { bootServices }),
@@ -123,7 +130,7 @@ export async function buildManifest(
     notCaptured: [...capture.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
-  };
+  });
 }
 
 /** The fields from which a restore writes the Stack document. */

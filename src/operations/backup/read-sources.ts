@@ -4,7 +4,7 @@
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type {
@@ -24,6 +24,7 @@ import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import type { BackupTurn } from './backup-turn.ts';
 import { readLastManifest } from './blob-writer.ts';
 import type { ReusablePayloads } from './reusable-payloads.ts';
 
@@ -53,13 +54,19 @@ export interface ReadSourcesInput extends TransferListeners {
   readonly reusable: ReusablePayloads | null;
   /** The ID of a move. The services then stay stopped. */
   readonly move: string | undefined;
+  readonly turn: Pick<BackupTurn, 'keepFromHeals' | 'endRead' | 'resumeRead'>;
+  /** Called when the services are back, just before other work may change the stack. */
+  readonly confirmRead: () => Promise<void>;
   readonly signal: AbortSignal;
   /** Called as soon as other work cannot delay the services. It may be called again. */
   readonly onDowntimeEnd?: () => void;
 }
 
-/** Builds what the caller makes of the records. It runs while the services become healthy. */
-type Finish<T> = (records: readonly PayloadRecord[]) => Promise<T>;
+/**
+ * Looks at the live stack for the last time, while the services become healthy. The function that it returns builds what
+ * the caller makes of the records.
+ */
+type Finish<T> = () => Promise<(records: readonly PayloadRecord[]) => Promise<T>>;
 
 export interface SourcesRead<T> {
   readonly result: T;
@@ -89,6 +96,7 @@ export const readSources = <T>(
       // must all be from the same moment.
       const restartFault = await first.restarting;
       input.note?.(`${error.message}, so the backup starts over and reads all data`);
+      await input.turn.resumeRead();
       const read = await new SourceReader(ctx, input, report, false).run(finish);
       return { ...read, restartFault: read.restartFault ?? restartFault };
     }
@@ -120,10 +128,13 @@ class SourceReader {
   }
 
   async run<T>(finish: Finish<T>): Promise<SourcesRead<T>> {
-    const { stack, project, sources, modes, move, signal, note } = this.#input;
+    const { stack, project, sources, modes, move, turn, signal, note } = this.#input;
     const started = Promise.withResolvers<void>();
+    let endingRead: Promise<void> | undefined;
     try {
       await this.#prepare();
+      await turn.keepFromHeals([...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service)));
+      await this.#addHealedServices();
       try {
         await quiesceStack(this.#ctx, stack, project, modes, signal, move, note);
         this.#killed = await this.#findKilledServices();
@@ -138,6 +149,12 @@ class SourceReader {
         await Promise.race([started.promise, this.restarting]);
       }
       this.#input.onDowntimeEnd?.();
+      // A container may have started during the read.
+      await this.#addOtherWriters();
+      await this.#addHealedServices();
+      const describe = await finish();
+      endingRead = this.restarting.then(this.#input.confirmRead).then(() => turn.endRead());
+      endingRead.catch(() => {});
       // The services become healthy meanwhile.
       for (const [source, payload] of this.#reused) await this.#reuse(source, payload);
       for (const [source, staged] of this.#staged) {
@@ -145,12 +162,16 @@ class SourceReader {
         await staged.discard();
       }
       await this.#offerForReuse();
-      // A container may have started during the read.
-      await this.#addOtherWriters();
       const records = sources.map((source) => this.#markWriters(source));
-      return { result: await finish(records), records, restartFault: await this.restarting };
+      const result = await describe(records);
+      await endingRead;
+      return { result, records, restartFault: await this.restarting };
     } finally {
-      await Promise.allSettled([this.restarting, ...this.#staged.values().map((staged) => staged.discard())]);
+      await Promise.allSettled([
+        this.restarting,
+        endingRead,
+        ...this.#staged.values().map((staged) => staged.discard()),
+      ]);
     }
   }
 
@@ -177,6 +198,14 @@ class SourceReader {
   async #addOtherWriters(): Promise<void> {
     for (const [source, names] of await this.#input.findOtherWriters())
       this.#otherWriters.set(source, [...(this.#otherWriters.get(source) ?? []), ...names]);
+  }
+
+  /** A heal may start a service that the backup does not stop, which then writes during the read. */
+  async #addHealedServices(): Promise<void> {
+    const { modes, sources } = this.#input;
+    const isDown = (service: string): boolean => modes.get(service) === 'none' && !this.#running.has(service);
+    if (sources.some(({ services }) => services.some(isDown)))
+      this.#running = new Set([...this.#running, ...(await this.#listRunningServices())]);
   }
 
   /** The engine kills a service that outlasts its `stop_grace_period`. Swarm keeps no record of a task that it stopped. */
@@ -268,8 +297,9 @@ class SourceReader {
   async #offerForReuse(): Promise<void> {
     const { reusable } = this.#input;
     for (const payload of this.#reused.values()) reusable?.keep(payload);
+    // A restore or a deploy may have taken the data away since the read.
     for (const [entry, fingerprint] of this.#fingerprints)
-      if ((await this.#takeFingerprint(entry))?.digest === fingerprint)
+      if ((await this.#takeFingerprint(entry).catch(ignoreFault))?.digest === fingerprint)
         reusable?.add(fingerprint, this.#records.get(entry)!);
   }
 

@@ -25,6 +25,7 @@ import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
 import { filterByNode, isInInventory, markInstalling } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
+import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
@@ -35,6 +36,7 @@ import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import { findHandovers } from '../reconcile/handover.ts';
+import { getGuardedOperation } from '../reconcile/remedies.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
@@ -91,14 +93,15 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const isNested = options.isNested || options.operation === 'restore';
   const entries = (options.dryRun ? [] : options.stacks).map(
     (evaluated): GateEntry => ({
-      operation: isNested ? 'deploy-step' : getDeployKind(evaluated),
+      operation: isNested ? 'deploy-step' : getGuardedOperation(evaluated),
       stack: evaluated.name,
       ignoresJobs: overtakesJobs(options.ctx.deps, evaluated),
     }),
   );
-  return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) =>
-    runDeploy({ ...options, signal }),
-  );
+  return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) => {
+    for (const { stack, operation } of entries) if (operation !== 'heal') endRemedyTurn(options.ctx.deps, stack);
+    return runDeploy({ ...options, signal });
+  });
 }
 
 async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {

@@ -16,7 +16,8 @@ export function repairDrift(
 ): Promise<void> {
   const { store, redact, settings } = ctx.deps;
   const { name, stack, applied, attempt } = evaluated;
-  const entry = { operation: 'heal', stack: name, desired: evaluated.resolved.desired } as const;
+  const services = evaluated.diff.changes.map(({ service }) => service);
+  const entry = { operation: 'repair', stack: name, desired: evaluated.resolved.desired, services } as const;
   return withStackRun(ctx.deps, entry, { signal: cancel, outermost: true }, async (leaseSignal, run) => {
     if (store.applied(name)?.atMs !== applied?.atMs || JSON.stringify(store.attempt(name)) !== JSON.stringify(attempt))
       throw new Fault('PLAN_STALE', `stack ${name} was deployed while its drift was being checked`);

@@ -1,21 +1,25 @@
 // Heals the services that the controller's deploy leaves alone, during its long steps. The controller cannot do that itself,
-// because the deploy holds the stack's lease.
+// because the deploy is its one worker for that stack.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { listRecreatedNetworks } from '../../core/diff/rollouts.ts';
 import { asFault } from '../../core/fault.ts';
+import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { nextHealMs, recentHeals } from '../../core/status/heal-backoff.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { listCurrentLeases } from '../../state/lease-scope.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import { isSuspended } from '../hooks/supersede.ts';
-import { isHookWorking, listScaledServices } from '../reconcile/intended-stops.ts';
 import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
+import { isStoppedByHand } from './rehearsal-turn.ts';
 
 /** Most steps end sooner, and so cost no further engine call. */
 const INTERVAL_MS = 2_000;
@@ -52,11 +56,24 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       // A sample has the networks and images of the step's start, which is not enough to act on.
       const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
       const heal = ended.aborted ? null : planHeal(run, current, converging);
-      if (heal) await applyHeal(run, heal, ctx, ended);
+      if (heal) await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
     } catch (error) {
       if (!ended.aborted)
         ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
+}
+
+/** A deploy frees its lease while it rehearses, so a heal during that step must take it. */
+function withLease(
+  run: DeployRun,
+  heal: EvaluatedStack,
+  signal: AbortSignal,
+  work: () => Promise<void>,
+): Promise<void> {
+  const { name: stack, diff } = heal;
+  if (listCurrentLeases().some(({ stacks }) => stacks?.includes(stack))) return work();
+  const entry = { operation: 'repair', stack, services: diff.changes.map(({ service }) => service) } as const;
+  return withGate(run.deps, [entry], { signal, outermost: true }, work);
 }
 
 /** Returns null if nothing may be healed now. */
@@ -66,7 +83,7 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   if (!applied || diff.changes.length === 0 || stack.drift !== 'heal') return null;
   const ctx = run.ctx.forStack(stack);
   const nowMs = ctx.deps.clock.nowMs();
-  if (isSuspended(ctx, stack) || listQuiescedStacks(ctx).includes(name)) return null;
+  if (isSuspended(ctx, stack) || isStoppedByHand(ctx.deps, name) || listQuiescedStacks(ctx).includes(name)) return null;
   if (nextHealMs(readHealTimes(ctx.deps, name), nowMs) > nowMs) return null;
   const changed = desired.services.filter(
     (service) =>

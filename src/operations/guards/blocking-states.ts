@@ -1,4 +1,4 @@
-// Detects the states in which a stack belongs to a request or restore, has been replaced by one, or runs a job.
+// Detects the states in which a stack belongs to a request or restore, has been replaced by one, or runs slow work.
 
 import type { FaultCode, FaultData } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -6,6 +6,9 @@ import { isClaimed } from '../../core/request/lifecycle.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { mayMountPath } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { describeActivity } from '../../core/status/activity.ts';
+import { findActivityInTheWay, listOtherActivities, suggestCancel } from '../../state/activities.ts';
+import type { ActivityRecord } from '../../state/records/activity.ts';
 import { type RunningJob, toJobId } from '../../state/records/job.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
@@ -13,7 +16,9 @@ import { listChangedStacks } from '../../state/request-subjects.ts';
 import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listBackupStops } from './backup-stops.ts';
 import { getActiveMove } from './quiesce-records.ts';
+import { hasRemedyTurn } from './remedy-turn.ts';
 
 export interface GuardSubject {
   readonly stack: string;
@@ -23,6 +28,10 @@ export interface GuardSubject {
   readonly desired?: Desired;
   /** Set for work that goes on beside a running job, such as the fix for a failing stack. */
   readonly ignoresJobs?: boolean;
+  /** Set by a caller that leaves a running backup or rehearsal to the operation's own gate. */
+  readonly ignoresActivities?: boolean;
+  /** The services that a repair changes. By default, all. */
+  readonly services?: readonly string[];
   /** The unfinished restores, if the caller has loaded them for many stacks or before an observation. */
   readonly restoring?: readonly RestoreRecord[] | undefined;
 }
@@ -33,6 +42,8 @@ export interface Blocker {
   readonly reason: string;
   readonly data: FaultData;
   readonly sinceMs?: number;
+  /** Set if a backup or rehearsal is what blocks. */
+  readonly activity?: ActivityRecord;
 }
 
 type Detector = (deps: Dependencies, subject: GuardSubject) => Blocker | null;
@@ -48,6 +59,13 @@ export const BLOCKING_STATES = {
   'replacement-pending': detectPendingReplacement,
   switch: detectSwitch,
   job: detectJob,
+  /** A backup reads the data or runs its hooks. */
+  backup: (deps, subject) => toBlocker(subject, findActivityInTheWay(deps, subject.stack, 'backup')),
+  'stopped-for-backup': detectStopForBackup,
+  storing: detectStoring,
+  /** A deploy has freed the lease while it rehearses its update. Any other rehearsal blocks nothing. */
+  rehearsal: (deps, subject) => toBlocker(subject, findActivityInTheWay(deps, subject.stack, 'rehearsal')),
+  remedy: detectRemedy,
 } satisfies Record<string, Detector>;
 
 export type BlockingState = keyof typeof BLOCKING_STATES;
@@ -140,6 +158,35 @@ function detectJob(deps: Dependencies, { stack, ignoresJobs }: GuardSubject): Bl
   const [running] = ignoresJobs ? [] : listRunningJobs(deps, stack);
   if (!running) return null;
   const job = running.action.job.name;
-  const cure = `wait until \`windlass get ${stack}\` shows that the job has ended`;
-  return { code: 'LOCK_HELD', reason: `job ${job} is running`, data: { job, cure } };
+  const sinceMs = running.run.startedAtMs;
+  const cure = suggestCancel({ stack, isCancellable: true });
+  return { code: 'LOCK_HELD', reason: describeActivity({ kind: 'job', job, sinceMs }), data: { job, cure }, sinceMs };
+}
+
+function toBlocker({ ignoresActivities }: GuardSubject, activity: ActivityRecord | undefined): Blocker | null {
+  if (!activity || ignoresActivities) return null;
+  const { sinceMs } = activity;
+  const data = { activity: activity.kind, cure: suggestCancel(activity) };
+  return { code: 'LOCK_HELD', reason: describeActivity(activity), data, sinceMs, activity };
+}
+
+function detectStopForBackup(deps: Dependencies, subject: GuardSubject): Blocker | null {
+  const { stack, services } = subject;
+  const isAffected = [...listBackupStops(deps, stack)].some((service) => services?.includes(service) ?? true);
+  return isAffected ? toBlocker(subject, findActivityInTheWay(deps, stack, 'backup')) : null;
+}
+
+/** A second backup would only compete with the first for the store, but a move cannot do without its own. */
+function detectStoring(deps: Dependencies, subject: GuardSubject): Blocker | null {
+  const others = subject.request ? [] : listOtherActivities(deps, subject.stack);
+  return toBlocker(
+    subject,
+    others.find(({ kind }) => kind === 'backup'),
+  );
+}
+
+function detectRemedy(deps: Dependencies, { stack }: GuardSubject): Blocker | null {
+  if (!hasRemedyTurn(deps, stack)) return null;
+  const reason = 'the work for which its last backup was cancelled goes first';
+  return { code: 'LOCK_HELD', reason, data: { cure: 'try again in a moment' } };
 }

@@ -9,27 +9,31 @@ import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } 
  */
 export const BLOCKED_BY = {
   // A new version would invalidate the stored plan of a claimed request, whose approvals are already spent.
-  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'job'],
-  prune: ['restore', 'move', 'claim', 'job'],
+  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
+  prune: ['restore', 'move', 'claim', 'rehearsal', 'backup', 'job'],
   // A request waits for running jobs before its claim, which then keeps new ones out.
-  job: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch'],
+  job: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch', 'backup'],
   // These leave the deployed version as it is, so a claim does not block them.
-  heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch'],
-  start: ['restore', 'replaced', 'move', 'stopped-for-move'],
-  scale: ['restore', 'replaced', 'move', 'stopped-for-move'],
-  hooks: ['restore', 'replaced', 'move', 'stopped-for-move'],
-  backup: ['restore', 'move', 'stopped-for-move', 'switch', 'job'],
-  // Stopping never adds a writer.
-  stop: ['restore'],
+  revert: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'backup'],
+  heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'stopped-for-backup'],
+  // Unlike a heal, a repair changes only some services, and leaves the record of an unfinished deploy as it is.
+  repair: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'stopped-for-backup'],
+  start: ['restore', 'replaced', 'move', 'stopped-for-move', 'backup'],
+  scale: ['restore', 'replaced', 'move', 'stopped-for-move', 'rehearsal', 'backup'],
+  hooks: ['restore', 'replaced', 'move', 'stopped-for-move', 'backup'],
+  backup: ['restore', 'move', 'stopped-for-move', 'switch', 'backup', 'storing', 'remedy', 'job'],
+  // Stopping never adds a writer, but a backup would start the services again.
+  stop: ['restore', 'backup'],
   resume: ['restore', 'move', 'replacement-pending'],
-  'resolve-files': ['restore'],
-  restore: ['restore', 'job'],
+  'resolve-files': ['restore', 'rehearsal', 'backup'],
+  restore: ['restore', 'rehearsal', 'backup', 'job'],
   // These run inside an operation that has passed its own row and holds the lease. Every deploy and heal has such a step.
   'deploy-step': ['switch'],
   'backup-step': ['stopped-for-move', 'switch'],
-  // A drill or rehearsal works on a copy, and recovery only finishes what a crashed process began.
+  // A drill or rehearsal works on a copy.
   drill: [],
-  'crash-recovery': [],
+  // Recovery only finishes what a crashed process began. The hooks and stops of a running backup look the same.
+  'crash-recovery': ['backup'],
 } as const satisfies Record<string, readonly BlockingState[]>;
 
 export type GuardedOperation = keyof typeof BLOCKED_BY;

@@ -1,9 +1,12 @@
 // Closes the history records that a crashed process left as `running`.
 
 import type { RunRecord } from '../../core/status/event.ts';
+import { listActivities } from '../../state/activities.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** The operations that hold the stack's lease for as long as their record is `running`. */
+type RunDependencies = Pick<Dependencies, 'store' | 'state' | 'clock' | 'settings'>;
+
+/** The operations that hold the stack's lease, or name their run in an activity, for as long as their record is `running`. */
 const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
   'deploy',
   'heal',
@@ -18,33 +21,31 @@ const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
 const isUnderLease = ({ operation, trigger }: RunRecord): boolean =>
   LEASED_OPERATIONS.has(operation) || trigger === 'restore';
 
+const listOpenRuns = (deps: RunDependencies, filter: { readonly stack?: string } = {}): readonly RunRecord[] =>
+  deps.store
+    .runs({ ...filter, outcome: 'running' })
+    .filter(({ id, stack }) => !listActivities(deps, stack).some(({ run }) => run === id));
+
 /** Call this right after acquiring the stack's lease, when no earlier run under that lease can still be active. */
-export function closeRunsUnderLease(deps: Pick<Dependencies, 'store' | 'state' | 'clock'>, stack: string): void {
-  for (const run of deps.store.runs({ stack, outcome: 'running' })) if (isUnderLease(run)) closeRun(deps, run);
+export function closeRunsUnderLease(deps: RunDependencies, stack: string): void {
+  for (const { id } of listOpenRuns(deps, { stack }).filter(isUnderLease)) closeIfOpen(deps, stack, id);
 }
 
 /** At controller startup, closes all open runs except those whose lease another process still holds. */
-export function closeRunsAtStartup(
-  deps: Pick<Dependencies, 'store' | 'state' | 'clock'>,
-  isLocked: (stack: string) => boolean,
-): void {
-  for (const run of deps.store.runs({ outcome: 'running' }))
-    if (!isUnderLease(run) || !isLocked(run.stack)) closeRun(deps, run);
+export function closeRunsAtStartup(deps: RunDependencies, isLocked: (stack: string) => boolean): void {
+  for (const run of listOpenRuns(deps)) if (!isUnderLease(run) || !isLocked(run.stack)) closeRun(deps, run);
 }
 
-/**
- * Closes the runs whose lease is no longer held, and is safe while other processes work. Each run is read again after
- * the lease check, because it may have just finished normally.
- */
-export function closeAbandonedRuns(
-  deps: Pick<Dependencies, 'store' | 'state' | 'clock'>,
-  isLocked: (stack: string) => boolean,
-): void {
-  for (const { id, stack } of deps.store.runs({ outcome: 'running' }).filter(isUnderLease)) {
-    if (isLocked(stack)) continue;
-    const current = deps.store.runs({ stack, outcome: 'running' }).find((run) => run.id === id);
-    if (current) closeRun(deps, current);
-  }
+/** Closes the runs whose lease is no longer held, and is safe while other processes work. */
+export function closeAbandonedRuns(deps: RunDependencies, isLocked: (stack: string) => boolean): void {
+  for (const { id, stack } of listOpenRuns(deps).filter(isUnderLease))
+    if (!isLocked(stack)) closeIfOpen(deps, stack, id);
+}
+
+/** The run is read again, because it may have finished normally since it was listed. */
+function closeIfOpen(deps: RunDependencies, stack: string, id: string): void {
+  const current = deps.store.runs({ stack, outcome: 'running' }).find((run) => run.id === id);
+  if (current) closeRun(deps, current);
 }
 
 export function closeRun(

@@ -29,7 +29,9 @@ export async function withLeases<T>(
 }
 
 /** The schedulers retry a lock conflict silently, so this event is the only trace of some losses. */
-function publishLoss(deps: Dependencies, { stack, lost }: StackLease): void {
+function publishLoss(deps: Dependencies, { stack: name, lost }: StackLease): void {
+  // The lease of a job or an activity has a name below that of its stack.
+  const [stack = name] = name.split('/');
   const { message } = asFault(lost.reason, 'LOCK_HELD');
   try {
     runUnfenced(() => publishEvent(deps, { stack, level: 'warning', reason: 'LeaseLost', message, revision: '' }));

@@ -1,9 +1,11 @@
 // The gate that operations on stacks pass: it checks the guards, takes the lease and records the run.
+
 import { asFault, type FaultCode } from '../../core/fault.ts';
 import type { LeaseSharing } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { GuardSubject } from './blocking-states.ts';
+import { explainAbort } from './explain-abort.ts';
 import { assertUnblocked, type GuardedOperation } from './find-blocker.ts';
 import { RunRecorder } from './run-recorder.ts';
 import { withLeases } from './with-leases.ts';
@@ -31,7 +33,7 @@ export async function withGate<T>(
   };
   // A blocker says more than the lease that it holds, so it is reported first.
   check();
-  return withLeases(deps, leases, options, (signal) => {
+  return withLeases(deps, leases, { isBesideActivities: entries.length > 0, ...options }, (signal) => {
     // Another process may have claimed the stack since. It does that under the lease, so this answer holds.
     check();
     return work(signal);
@@ -56,7 +58,7 @@ export function withStackRun<T>(
       return result;
     } catch (error) {
       if (!run.isOpen) throw error;
-      const fault = asFault(error, fallback);
+      const fault = asFault(explainAbort(signal, error), fallback);
       run.finish(signal.aborted || fault.code === 'CANCELLED' ? 'cancelled' : 'failed', fault.message);
       throw fault;
     }

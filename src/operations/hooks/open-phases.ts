@@ -28,7 +28,7 @@ export function recordPhaseProgress({ state }: Dependencies, result: HookResult)
   else state.stack.openPhases.put(id, withResults(open, result.state));
 }
 
-/** Lists the open phases that are due and that no request or restore will end. A running backup shows only by its lease. */
+/** Lists the open phases that are due and that no request or restore will end. */
 export const listAbandonedPhases = (deps: Dependencies, only?: string): readonly OpenPhase[] =>
   deps.state.stack.openPhases
     .list(only === undefined ? '' : `${only}/`)

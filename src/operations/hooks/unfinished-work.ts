@@ -2,6 +2,7 @@
 
 import { Fault } from '../../core/fault.ts';
 import { toHookResult } from '../../hooks/result.ts';
+import { findActivityInTheWay } from '../../state/activities.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { OperationContext } from '../context.ts';
 import { getQuiesceCause, listQuiescedStacks } from '../guards/quiesce-records.ts';
@@ -9,6 +10,8 @@ import { listAbandonedPhases } from './open-phases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {
+  // The hooks and stops of a running backup are not interrupted, and it has finished all earlier ones.
+  if (findActivityInTheWay(ctx.deps, stack, 'backup')) return [];
   const unfinished = ctx.deps.state.hookJournal.all().filter(({ run }) => run.stack === stack);
   return [
     ...unfinished.map(({ run, ended }) =>

@@ -1,4 +1,5 @@
 // Runs a job of the deployed revision outside any hook. The job has a lease of its own, so its stack can still be healed.
+
 import { posix } from 'node:path';
 import { listActionScripts } from '../../core/diff/job-fixes.ts';
 import { Fault } from '../../core/fault.ts';
@@ -17,6 +18,7 @@ import { type FinishedJob, type JobRecord, type JobResult, type RunningJob, toJo
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { findCancellation, toCancelledFault } from '../guards/with-activity.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
@@ -171,8 +173,8 @@ async function followJob(
   const { state, clock } = deps;
   const { run, action } = first;
   const id = getId(first);
-  const [corrected, ended] = [new AbortController(), new AbortController()];
-  const signal = AbortSignal.any([options.signal, corrected.signal]);
+  const [cancelled, ended] = [new AbortController(), new AbortController()];
+  const signal = AbortSignal.any([options.signal, cancelled.signal]);
   const attempts = new JobAttempts(ctx, requireDeployed(deps, run.stack), first, { ...options, signal });
   let savedLog = '';
   const saveLog = (): void => {
@@ -183,7 +185,9 @@ async function followJob(
   const supervise = async (): Promise<void> => {
     for (;;) {
       await clock.sleep(CHECK_MS, ended.signal, true);
-      if (state.stack.jobStops.get(id) === run.id) corrected.abort(new Error('a newer commit changes the job'));
+      if (state.stack.jobStops.get(id) === run.id) cancelled.abort(new Error('a newer commit changes the job'));
+      const cancellation = findCancellation(deps, { id, instance: run.id });
+      if (cancellation) cancelled.abort(toCancelledFault(cancellation));
       saveLog();
     }
   };

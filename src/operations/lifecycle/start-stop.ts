@@ -1,9 +1,11 @@
 // Starts, stops or restarts a stack on the operator's command. No Windlass hooks run, and the lease keeps the
-// controller out.
+// controller out. A stop or restart cancels a backup that is in its way.
 
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
+import { makeWay } from '../guards/make-way.ts';
+import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
@@ -25,7 +27,10 @@ export async function runLifecycleAction(
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
   const operation = action === 'stop' ? 'stop' : 'start';
+  if (action !== 'start')
+    await makeWay(deps, { stack, operation, name: `a ${action}`, endsDeploys: false }, { signal });
   return withGate(deps, [{ operation, stack }], { signal, outermost: true }, async (signal) => {
+    endRemedyTurn(deps, stack);
     // A Compose project of this name may exist without being managed by Windlass.
     if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
     await resumeInterruptedHooks(ctx, [stack], { signal });

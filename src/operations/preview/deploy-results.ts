@@ -22,6 +22,7 @@ const WAITING_REASONS: readonly Reason[] = [
   'DependencyNotReady',
   'OutsideWindow',
   'WaitingForJob',
+  'WaitingForBackup',
   'PruneGuarded',
   'DriftDetected',
   'Stopped',

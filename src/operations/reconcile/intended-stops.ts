@@ -1,8 +1,7 @@
 // Finds the stops that are no outage, because the operator, an operation, a hook or a backup tool wants them.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
-import { flattenActions, isWait } from '../../core/hook/action.ts';
-import type { HookState } from '../../core/hook/run-state.ts';
+import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
 import { type Applied, listStoppedServices } from '../../core/state/applied.ts';
 import type { HealthSummary } from '../../core/status/outcome.ts';
 import type { ServiceProblem } from '../../core/status/service-problems.ts';
@@ -39,13 +38,6 @@ export function findStoppingOperation(deps: Dependencies, stack: string): Health
   const isUninstalling = store.runs({ stack, outcome: 'running' }).some(({ operation }) => operation === 'uninstall');
   return isUninstalling ? describe('an uninstall') : null;
 }
-
-/** Whether the hook does something other than wait. Its job may have stopped a service in order to work on the data. */
-export const isHookWorking = ({ actions, current }: HookState): boolean =>
-  !flattenActions(actions).some((action) => action.id === current?.id && isWait(action));
-
-export const listScaledServices = ({ actions }: HookState): readonly string[] =>
-  flattenActions(actions).flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []));
 
 /** Whether a running hook or command accounts for the problem of one service. */
 export function isStoppedByOperation(

@@ -11,6 +11,7 @@ import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import { type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
+import { listBackupStops } from '../guards/backup-stops.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
@@ -42,7 +43,12 @@ export function planPartialHeal(
     desired: resolved.desired,
     applied,
     changes: diff.changes,
-    excluded: new Set([...excluded, ...superseded, ...listStoppedServices(ctx.deps.store.attempt(evaluated.name))]),
+    excluded: new Set([
+      ...excluded,
+      ...superseded,
+      ...listStoppedServices(ctx.deps.store.attempt(evaluated.name)),
+      ...listBackupStops(ctx.deps, evaluated.name, containers),
+    ]),
     mayCreate: (service) => mayCreate(service) && hasInputs(service),
   });
   return { ...evaluated, diff: { ...diff, changes } };

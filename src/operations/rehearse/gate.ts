@@ -17,7 +17,7 @@ import { computeRehearsalKey, listRehearsals } from './stored-results.ts';
 
 export const createRehearseAction =
   (parent: OperationContext): RehearseUpdate =>
-  async (update, { reusesFailure, ...options }) => {
+  async (update, { reusesFailure, turn, ...options }) => {
     const { name: stack, snapshot } = update;
     const { signal, note } = options;
     const ctx = parent.forStack(stack);
@@ -27,11 +27,13 @@ export const createRehearseAction =
     const renew = async (name: string): Promise<boolean> => {
       note(`backing up ${name}, which has no archive that the rehearsal can use`);
       const isEarlier = neighbours.find((other) => other.stack === name)?.isDeclared ?? true;
+      await turn.take();
       try {
         await backUpForCopy(ctx, name, isEarlier, signal);
         renewed.add(name);
       } catch (error) {
-        if (!(error instanceof Fault) || signal.aborted || isLeaseLost(error)) throw error;
+        if (!(error instanceof Fault) || signal.aborted || error.code === 'CANCELLED' || isLeaseLost(error))
+          throw error;
         problems.push(ctx.deps.redact(`the backup of ${name} failed: ${error.message}`));
       }
       return renewed.has(name);
@@ -55,7 +57,13 @@ export const createRehearseAction =
     }
     const subject = { stack, revision: snapshot.revision.commit, plan: async () => update, isFresh };
     const run = () =>
-      rehearse(ctx, { ...subject, hasNewArchive: renewed.has(stack) }, { ...options, trigger: 'deploy', turn: 'wait' });
+      turn.leave(() =>
+        rehearse(
+          ctx,
+          { ...subject, hasNewArchive: renewed.has(stack) },
+          { ...options, trigger: 'deploy', turn: 'wait' },
+        ),
+      );
     let result = await run();
     // Each retry of a deploy would otherwise stop the services again.
     const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;

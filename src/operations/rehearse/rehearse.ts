@@ -12,6 +12,7 @@ import { isLeaseLost, runUnfenced } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
+import { withActivity } from '../guards/with-activity.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
 import { withDrillLease } from '../restore/drill/drill-lease.ts';
@@ -43,10 +44,16 @@ export function rehearse(
   options: RehearseOptions,
 ): Promise<Rehearsal> {
   const ctx = parent.forStack(subject.stack);
-  return withDrillLease(ctx, options, (signal) =>
-    withStackRun(ctx.deps, { operation: 'drill', stack: subject.stack }, { signal, leases: [] }, (signal, run) =>
+  const { stack } = subject;
+  const { trigger } = options;
+  const start = (signal: AbortSignal): Promise<Rehearsal> =>
+    withStackRun(ctx.deps, { operation: 'drill', stack }, { signal, leases: [] }, (signal, run) =>
       runRehearsal(ctx, subject, { ...options, signal }, run),
-    ),
+    );
+  const activity = { slot: 'rehearsal', stack, kind: 'rehearsal', trigger, isCancellable: true } as const;
+  // A deploy has recorded the activity of its own rehearsal.
+  return withDrillLease(ctx, options, (signal) =>
+    trigger === 'deploy' ? start(signal) : withActivity(ctx.deps, activity, signal, ({ signal }) => start(signal)),
   );
 }
 

@@ -1,13 +1,17 @@
 // The deploy steps that rehearse an update and back the stack up before it.
-import { Fault } from '../../../core/fault.ts';
+
+import { createSupersededFault } from '../../../core/async/superseded.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
 import { isOutageCode } from '../../../core/status/fault-reason.ts';
 import { hasUpdateFailed, isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { isCancelledBy } from '../../guards/with-activity.ts';
 import { findDueSafeguards } from '../../hooks/due-phases.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { withRehearsalTurn } from '../rehearsal-turn.ts';
 
 const rehearsedKey = planKey<true>('rehearsed');
 
@@ -30,20 +34,26 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
     check: (ctx, { payload }) => ctx.cache.get(rehearsedKey.at(payload.stack)) === true,
     async execute(ctx, { payload }) {
       const { evaluated, rehearsal, acceptsInconclusive } = await loadDue(run, ctx, payload.stack);
-      if (!run.ctx.rehearseUpdate) throw new Error('this context cannot rehearse an update');
-      const result = await run.ctx.rehearseUpdate(evaluated, {
-        // It changes nothing that must be finished, and may take an hour.
-        signal: run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal,
-        note: (line) => ctx.note(line),
-        timeoutMs: rehearsal?.timeoutMs ?? null,
-        // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
-        reusesFailure: run.getNewest !== undefined,
+      const { rehearseUpdate } = run.ctx;
+      if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
+      const note = (line: string): void => ctx.note(line);
+      // The rehearsal changes nothing that must be finished, and may take an hour.
+      const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
+      await withRehearsalTurn(run, payload.stack, { signal: stop, note }, async (signal, turn) => {
+        const result = await rehearseUpdate(evaluated, {
+          signal,
+          note,
+          turn,
+          timeoutMs: rehearsal?.timeoutMs ?? null,
+          // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
+          reusesFailure: run.getNewest !== undefined,
+        });
+        const fault = judge(result);
+        const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
+        if (fault && !goesOn) throw fault;
+        const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
+        note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
       });
-      const fault = judge(result);
-      const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
-      if (fault && !goesOn) throw fault;
-      const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
-      ctx.note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };
@@ -75,7 +85,14 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
     async execute(ctx, { payload }) {
       if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
       ctx.note('backing up before the update');
-      await run.ctx.createArchive(payload.stack, ctx.signal);
+      try {
+        await run.ctx.createArchive(payload.stack, ctx.signal);
+      } catch (error) {
+        const message = getErrorMessage(error);
+        if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
+        // Without its backup, the update must not go on. It is retried like one whose backup has failed.
+        throw isCancelledBy(error, 'operator') ? new Fault('ARCHIVE_FAILED', `before the update, ${message}`) : error;
+      }
     },
   };
 }

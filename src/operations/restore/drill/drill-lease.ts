@@ -1,6 +1,6 @@
 // Lets the drills and rehearsals of a node take turns. Work that nobody waits for gives way to work that someone does.
 import { Fault } from '../../../core/fault.ts';
-import { formatStackId } from '../../../core/state/stack-id.ts';
+import { formatStackId, getNodeName } from '../../../core/state/stack-id.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import type { OperationContext } from '../../context.ts';
 import { withLeases } from '../../guards/with-leases.ts';
@@ -35,6 +35,7 @@ export async function withDrillLease<T>(
     try {
       return await withLeases(deps, [toDrillLease(node.name)], { signal, exclusive: true }, (signal) => {
         hasStarted = true;
+        forgetEndedActivities(ctx);
         if (tries > 1) drillClaims.delete(node.name);
         return turn === 'yield' ? runUntilClaimed(ctx, signal, work) : work(signal);
       });
@@ -46,6 +47,12 @@ export async function withDrillLease<T>(
     drillClaims.put(node.name, deps.clock.nowMs());
     await deps.clock.sleep(POLL_MS, signal);
   }
+}
+
+/** These activities run only under the node's lease, so its new holder finds only those of a crashed process. */
+function forgetEndedActivities({ deps: { state }, node }: OperationContext): void {
+  for (const { id, stack, kind, isPartOfDeploy } of state.activity.records.list())
+    if (kind !== 'backup' && !isPartOfDeploy && getNodeName(stack) === node.name) state.activity.records.delete(id);
 }
 
 async function runUntilClaimed<T>(

@@ -14,6 +14,7 @@ import { clearVerification } from '../../archive/verification-records.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
+import { withActivity } from '../../guards/with-activity.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
 import {
   archiveStatelessNeighbours,
@@ -40,9 +41,18 @@ export interface DrillOptions extends CopyOptions, TurnOptions {
 export async function drill(parent: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
   const ctx = parent.forStack(stack);
   requireArchiveTools(ctx.deps);
+  const activity = {
+    slot: 'drill',
+    stack,
+    kind: 'drill',
+    trigger: options.trigger ?? 'cli',
+    isCancellable: true,
+  } as const;
   return withDrillLease(ctx, options, (signal) =>
-    withStackRun(ctx.deps, { operation: 'drill', stack }, { signal, leases: [] }, (signal, run) =>
-      runDrill(ctx, stack, { ...options, signal }, run),
+    withActivity(ctx.deps, activity, signal, ({ signal }) =>
+      withStackRun(ctx.deps, { operation: 'drill', stack }, { signal, leases: [] }, (signal, run) =>
+        runDrill(ctx, stack, { ...options, signal }, run),
+      ),
     ),
   );
 }

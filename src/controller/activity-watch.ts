@@ -1,0 +1,38 @@
+// Queues a stack that waits for a backup or rehearsal as soon as that work moves on. No engine event tells of that.
+import { ACTIVITY_POLL_MS } from '../operations/guards/with-activity.ts';
+import { listActivities } from '../state/activities.ts';
+import type { ControllerScope } from './scope.ts';
+
+export class ActivityWatch {
+  readonly #scope: ControllerScope;
+  /** By stack, the mark that its last reconcile has acted on. */
+  readonly #marks = new Map<string, string>();
+
+  constructor(scope: ControllerScope) {
+    this.#scope = scope;
+  }
+
+  /** The result changes whenever work gets in the stack's way, stops or starts services, or leaves. */
+  mark(stack: string): string {
+    const inTheWay = listActivities(this.#scope.deps, stack).filter(({ isInTheWay }) => isInTheWay);
+    return inTheWay.map(({ instance, stopped = [] }) => [instance, ...stopped].join(' ')).join('\n');
+  }
+
+  queueOnChange(stack: string, mark: string): void {
+    const isWatched = this.#marks.has(stack);
+    this.#marks.set(stack, mark);
+    // The status has its own time for the next check, so a watch that fails only delays the stack.
+    if (!isWatched) this.#watch(stack).catch(() => {});
+  }
+
+  async #watch(stack: string): Promise<void> {
+    const { deps, queue, stop } = this.#scope;
+    try {
+      while (this.#marks.get(stack) !== '' && this.mark(stack) === this.#marks.get(stack))
+        await deps.clock.sleep(ACTIVITY_POLL_MS / 2, stop, true);
+      if (this.mark(stack) !== this.#marks.get(stack)) queue.hint(stack, 'backup');
+    } finally {
+      this.#marks.delete(stack);
+    }
+  }
+}

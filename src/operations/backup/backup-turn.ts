@@ -1,0 +1,171 @@
+// Decides when a backup may have its stack. It takes the stack's lease only for a moment: to begin, and before it stops
+// services. From its beginning until it has read its data, its activity keeps out everything but heals.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { assertUnblocked } from '../guards/find-blocker.ts';
+import { retryWhileLocked } from '../guards/make-way.ts';
+import type { RunRecorder } from '../guards/run-recorder.ts';
+import { isCancelledBy, type RunningActivity, toCancelledFault, withActivity } from '../guards/with-activity.ts';
+import { type GateEntry, withGate, withStackRun } from '../guards/with-stack-run.ts';
+import { waitForJobs } from '../jobs/wait-for-jobs.ts';
+import { findBackupSubject } from './backup-subject.ts';
+
+export interface TurnOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  readonly purpose?: 'backup' | 'safety';
+  readonly trigger?: string;
+  /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
+  readonly isNested?: boolean;
+  /**
+   * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
+   * post-backup hooks if it restarts the stack.
+   */
+  readonly move?: string;
+}
+
+type Work<T> = (applied: Applied, turn: BackupTurn, run: RunRecorder) => Promise<T>;
+
+/** A backup that has made way for a remedy starts over afterwards, unless its schedule or its deploy sees to that. */
+export async function withBackupTurn<T>(
+  ctx: OperationContext,
+  stack: string,
+  options: TurnOptions,
+  work: Work<T>,
+): Promise<T> {
+  const attempt = (): Promise<T> => takeTurn(ctx, stack, options, work);
+  if (options.isNested || options.trigger === 'schedule') return attempt();
+  for (let isRepeat = false; ; isRepeat = true)
+    try {
+      return await (isRepeat ? retryWhileLocked(ctx.deps, options, attempt) : attempt());
+    } catch (error) {
+      if (options.signal.aborted || !isCancelledBy(error, 'remedy')) throw error;
+      options.note?.(`${asFault(error, 'CANCELLED').message}; it starts again afterwards`);
+    }
+}
+
+async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOptions, work: Work<T>): Promise<T> {
+  const { deps } = ctx;
+  const { isNested = false, move, purpose, trigger = 'cli' } = options;
+  // A scheduled backup stays due instead, because a wait would hold up the other backups of its node.
+  const endTurn = isNested || trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
+  // A failed move archives its target, whose first deploy has not succeeded.
+  const isRescue = isNested && move !== undefined;
+  const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
+  if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
+  endTurn?.();
+  const entry: GateEntry = {
+    operation: isNested ? 'backup-step' : 'backup',
+    stack,
+    request: move,
+    desired: applied.desired,
+  };
+  // A blocker says more than the lease of the activity would.
+  assertUnblocked(deps, entry.operation, entry);
+  const isStep = isNested || move !== undefined;
+  const isCancellable = move === undefined && purpose !== 'safety';
+  const start = { stack, kind: 'backup', trigger, isCancellable, isPartOfDeploy: isNested } as const;
+  return withActivity(deps, { ...start, slot: isStep ? 'backup-step' : 'backup' }, options.signal, (activity) =>
+    withStackRun(deps, entry, { signal: activity.signal, leases: [], fallback: 'ARCHIVE_FAILED' }, (signal, run) =>
+      work(applied, new BackupTurn(ctx, applied, { entry, activity, signal, isStep, options }), run),
+    ),
+  );
+}
+
+interface TurnParts {
+  readonly entry: GateEntry;
+  readonly activity: RunningActivity;
+  readonly signal: AbortSignal;
+  /** Set for a part of a deploy, restore or move, which keeps the stack until its end. */
+  readonly isStep: boolean;
+  readonly options: TurnOptions;
+}
+
+export class BackupTurn {
+  /** Also aborts when the backup is cancelled. */
+  readonly signal: AbortSignal;
+  /** Set this if hooks run after the archive is stored. They must meet the version whose hooks ran before. */
+  hasPostHooks = false;
+  readonly #ctx: OperationContext;
+  readonly #deps: Dependencies;
+  readonly #applied: Applied;
+  readonly #parts: TurnParts;
+
+  constructor(ctx: OperationContext, applied: Applied, parts: TurnParts) {
+    this.#ctx = ctx;
+    this.#deps = ctx.deps;
+    this.#applied = applied;
+    this.#parts = parts;
+    this.signal = parts.signal;
+  }
+
+  get isInTheWay(): boolean {
+    return this.#parts.activity.read().isInTheWay === true;
+  }
+
+  /**
+   * Runs `prepare` under the stack's lease. A cancellation does not abort its signal, because it may have to finish an
+   * interrupted migration. Throws LOCK_HELD if other work has the stack.
+   */
+  begin<T>(startRun: () => string, prepare: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { activity, options } = this.#parts;
+    return this.#withLease(options.signal, async (signal) => {
+      if (!(await this.#isSameVersion()))
+        throw new Fault('LOCK_HELD', `stack ${this.#applied.stack} was deployed while its backup was prepared`, {
+          data: { cure: 'run the backup again' },
+        });
+      activity.update({ isInTheWay: true, run: startRun() });
+      return prepare(signal);
+    });
+  }
+
+  /** Call this before the services stop, and again after their start. It waits for a heal that is under way. */
+  async keepFromHeals(services: readonly string[]): Promise<void> {
+    const { activity } = this.#parts;
+    const { stopped = [] } = activity.read();
+    const update = async (): Promise<void> => activity.update({ stopped: services });
+    if (services.some((service) => !stopped.includes(service)))
+      await retryWhileLocked(this.#deps, { signal: this.signal }, () => this.#withLease(this.signal, update));
+    else if (services.length < stopped.length) await update();
+  }
+
+  /** Call this when the services are back, and the backup needs nothing more of the live stack. */
+  endRead(): void {
+    const { activity, isStep } = this.#parts;
+    if (!isStep) activity.update({ isStoring: true, isInTheWay: this.hasPostHooks, stopped: [] });
+  }
+
+  /** Takes the stack back for a second read. If it has been deployed since the first, the whole backup is repeated. */
+  async resumeRead(): Promise<void> {
+    const { activity } = this.#parts;
+    if (this.isInTheWay) return activity.update({ isStoring: false });
+    await retryWhileLocked(this.#deps, { signal: this.signal }, () =>
+      this.#withLease(this.signal, async () => {
+        if (!(await this.#isSameVersion()))
+          throw toCancelledFault({ by: 'remedy', message: 'the stack was deployed before all its data was read' });
+        activity.update({ isStoring: false, isInTheWay: true });
+      }),
+    );
+  }
+
+  /** A backup that is already in the way has passed its row of the table. */
+  #withLease<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { entry, options } = this.#parts;
+    const leases = options.isNested ? [] : [entry.stack];
+    const gate = { signal, leases, exclusive: true, isBesideActivities: true };
+    return withGate(this.#deps, this.isInTheWay ? [] : [entry], gate, work);
+  }
+
+  async #isSameVersion(): Promise<boolean> {
+    if (this.#parts.options.isNested) return true;
+    const { stack, revision, desired, images } = this.#applied;
+    const current = await findBackupSubject(this.#ctx, stack);
+    return (
+      current?.revision === revision &&
+      current.desired.digest === desired.digest &&
+      (!images || JSON.stringify(current.images) === JSON.stringify(images))
+    );
+  }
+}

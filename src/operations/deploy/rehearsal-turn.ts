@@ -1,0 +1,67 @@
+// Leaves the live stack to its jobs, backups and restarts while a deploy rehearses its update, and takes it back for the
+// steps that follow. Only another deploy, a prune and a restore wait for the rehearsal.
+import { createSupersededFault } from '../../core/async/superseded.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import type { RehearsalTurn } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { findBlocker } from '../guards/find-blocker.ts';
+import { withoutLease } from '../guards/lend-lease.ts';
+import { cancelForRemedy } from '../guards/make-way.ts';
+import { endRemedyTurn } from '../guards/remedy-turn.ts';
+import { ACTIVITY_POLL_MS, isCancelledBy, withActivity } from '../guards/with-activity.ts';
+import { overtakesJobs, waitForJobs } from '../jobs/wait-for-jobs.ts';
+import { findRemedy } from '../reconcile/remedies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { DeployRun } from './deploy-run.ts';
+
+export const isStoppedByHand = ({ store }: Dependencies, stack: string): boolean =>
+  store.holds(stack).some(({ kind }) => kind === 'stopped');
+
+/** When `work` has succeeded, the deploy has the stack to itself again. */
+export async function withRehearsalTurn(
+  { ctx, deps, stacks }: DeployRun,
+  stack: string,
+  { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
+  work: (signal: AbortSignal, turn: RehearsalTurn) => Promise<void>,
+): Promise<void> {
+  const planned: EvaluatedStack = stacks.get(stack)!;
+  const subject = { stack, ignoresJobs: overtakesJobs(deps, planned) };
+  const remedy = findRemedy(deps, planned);
+  const run = deps.store.runs({ stack, outcome: 'running' }).find(({ operation }) => operation === 'deploy');
+  const start = { slot: 'rehearsal-step', stack, kind: 'rehearsal', trigger: 'deploy', run: run?.id } as const;
+  const flags = { isCancellable: true, isInTheWay: true, isPartOfDeploy: true };
+  try {
+    await withActivity(deps, { ...start, ...flags }, signal, async ({ signal }) => {
+      const waitForBackup = async (): Promise<void> => {
+        const blocker = findBlocker(deps, 'deploy', subject);
+        if (blocker?.activity) note(`waiting, because ${blocker.reason}`);
+        while (findBlocker(deps, 'deploy', subject)?.activity) {
+          if (remedy) cancelForRemedy(deps, remedy);
+          await deps.clock.sleep(ACTIVITY_POLL_MS, signal);
+        }
+      };
+      const take = async (): Promise<void> => {
+        for (;;) {
+          const blocker = findBlocker(deps, 'deploy', subject);
+          if (!blocker) break;
+          if (!blocker.activity && !blocker.data['job']) throw createSupersededFault(blocker.reason);
+          const endTurn = await withoutLease(deps, stack, async () => {
+            await waitForBackup();
+            return subject.ignoresJobs ? null : waitForJobs(ctx, [stack], { signal, note });
+          });
+          endTurn?.();
+        }
+        endRemedyTurn(deps, stack);
+        if (isStoppedByHand(deps, stack)) throw createSupersededFault('the stack was stopped during the rehearsal');
+      };
+      await work(signal, { leave: (slow) => withoutLease(deps, stack, slow), take });
+      await take();
+    });
+  } catch (error) {
+    const { message } = asFault(error, 'CANCELLED');
+    if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
+    // The controller would repeat a cancelled deploy at once, and with it the rehearsal.
+    if (!isCancelledBy(error, 'operator')) throw error;
+    throw new Fault('REHEARSAL_INCONCLUSIVE', `the update was not rehearsed: ${message}`, { data: { stack } });
+  }
+}

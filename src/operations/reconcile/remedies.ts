@@ -1,0 +1,39 @@
+// Decides which deploys are remedies. A remedy does not wait for a backup or a rehearsal, but cancels it.
+import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { listBackupStops } from '../guards/backup-stops.ts';
+import type { Remedy } from '../guards/make-way.ts';
+import { determineDeployOperation } from '../hooks/due-phases.ts';
+import { isAttemptOf } from '../images/stack-images.ts';
+import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
+import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
+
+/** Returns the deploy's row in the table of blockers. A revert undoes an unfinished deploy, and may run hooks. */
+export function getGuardedOperation(evaluated: EvaluatedStack): 'deploy' | 'heal' | 'revert' {
+  const { attempt } = evaluated;
+  const kind = getDeployKind(evaluated);
+  return kind === 'heal' && attempt && determineDeployOperation(evaluated, attempt) !== 'heal' ? 'revert' : kind;
+}
+
+/** Returns null for an ordinary deploy, which waits, and for a heal, which runs beside a backup. */
+export function findRemedy(deps: Dependencies, evaluated: EvaluatedStack): Remedy | null {
+  const { name: stack, attempt, rolledBackFrom } = evaluated;
+  const operation = getGuardedOperation(evaluated);
+  if (operation === 'heal') return null;
+  if (rolledBackFrom) return { stack, operation, name: 'a rollback', endsDeploys: true };
+  // The services that a backup has stopped make any stack look as if it failed.
+  const isFailing =
+    listBackupStops(deps, stack).size > 0
+      ? attempt !== null || deps.state.stack.quiesced.get(stack)?.some(({ wasFailing }) => wasFailing)
+      : overtakesJobs(deps, evaluated);
+  if (!isFailing && !hasUnresolvedFailure(deps.store.conditions(stack))) return null;
+  // Two processes that deploy the same fix must not keep cancelling each other's rehearsal.
+  return { stack, operation, name: 'the fix of a failing stack', endsDeploys: !isAttemptOf(attempt, evaluated) };
+}
+
+/** A deploy that keeps failing would otherwise cancel every backup, just when the stack needs one most. */
+export const isAutomaticRetry = ({ state }: Dependencies, evaluated: EvaluatedStack): boolean =>
+  Boolean(evaluated.attempt?.lastFault) &&
+  evaluated.attempt?.revision === evaluated.snapshot.revision.commit &&
+  isAttemptOf(evaluated.attempt, evaluated) &&
+  state.controller.pendingRetries.get(evaluated.name) === null;
