@@ -11,6 +11,7 @@ import type { DesiredSwarmService } from './desired.ts';
 import { diffSwarmNetworks } from './diff-networks.ts';
 import { describeFileChanges, keepEqualConfigs, listMissingFileWarnings } from './files.ts';
 import { isPaused } from './halted-updates.ts';
+import { mustStopForPorts } from './ingress-ports.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from './objects.ts';
 import { describeTask, hasFailed, listReplicas } from './replicas.ts';
 import { isScheduledJob, isSchedulerField } from './scheduled-jobs.ts';
@@ -113,7 +114,8 @@ function diffService(context: Context, wanted: DesiredSwarmService, service: Swa
     ...compareSpecs({ desired: spec, observed: service.Spec, applied: before, pin: images?.pins[key], swarm, salt }),
     ...files.map(({ note: _note, ...field }) => field),
   ].filter((field) => !(isScheduled && isSchedulerField(field)));
-  const detail = files.flatMap(({ note }) => note ?? []).join('; ');
+  const stop = mustStopForPorts(spec, service.Spec) ? ['all of its tasks stop first, because its ports change'] : [];
+  const detail = [...stop, ...files.flatMap(({ note }) => note ?? [])].join('; ');
   if (getMode(spec) !== getMode(service.Spec)) add('recreate', 'mode-changed', { ...subject, fields });
   else if (fields.length > 0) {
     const cause = findCause(context, wanted, before, fields);

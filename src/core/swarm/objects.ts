@@ -45,6 +45,14 @@ export interface TaskSpec {
   readonly [field: string]: unknown;
 }
 
+export interface SwarmPort {
+  readonly PublishMode?: string;
+  /** In a spec, it is absent or 0 if Swarm is to choose it. */
+  readonly PublishedPort?: number | undefined;
+  readonly TargetPort: number;
+  readonly Protocol?: string;
+}
+
 export interface ServiceSpec {
   readonly Name: string;
   readonly Labels?: Labels;
@@ -55,6 +63,7 @@ export interface ServiceSpec {
     readonly ReplicatedJob?: { readonly MaxConcurrent?: number; readonly TotalCompletions?: number };
     readonly GlobalJob?: object;
   };
+  readonly EndpointSpec?: { readonly Mode?: string; readonly Ports?: readonly SwarmPort[] };
   readonly [field: string]: unknown;
 }
 
@@ -71,6 +80,8 @@ export interface SwarmService {
   readonly UpdatedAt: string;
   readonly Spec: ServiceSpec;
   readonly PreviousSpec?: ServiceSpec;
+  /** The published ports, including those that Swarm chose. */
+  readonly Endpoint?: { readonly Ports?: readonly SwarmPort[] };
   readonly UpdateStatus?: {
     readonly State?:
       | 'updating'

@@ -2,7 +2,8 @@
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { Desired, PublishedPort as Port } from '../../core/state/desired.ts';
-import { NAMESPACE_LABEL, type ServiceSpec } from '../../core/swarm/objects.ts';
+import { keepsAssignedPort, listAssignedPorts, listIngressPorts } from '../../core/swarm/ingress-ports.ts';
+import { NAMESPACE_LABEL, type ServiceSpec, type SwarmPort } from '../../core/swarm/objects.ts';
 import { getNamespace } from '../../core/swarm/service-report.ts';
 
 export interface Claimant {
@@ -11,17 +12,12 @@ export interface Claimant {
   readonly dependencies?: readonly Dependency[];
 }
 
-interface SwarmPort {
-  readonly PublishMode?: string;
-  readonly PublishedPort?: number;
-  readonly TargetPort: number;
-  readonly Protocol?: string;
-}
-
 interface PortClaim {
   readonly hostIp: string;
   readonly holder: string;
   readonly project: string;
+  /** Set if Swarm chose the port, with the full name of its service. */
+  readonly assigned?: { readonly service: string; readonly port: SwarmPort };
 }
 
 /** A port without a host address is bound to all IPv4 and IPv6 addresses. */
@@ -32,22 +28,25 @@ export const addressesOverlap = (a: string, b: string): boolean =>
 export const formatPort = ({ published, protocol }: Pick<Port, 'published' | 'protocol'>): string =>
   `${published}/${protocol}`;
 
-/** Swarm binds an ingress port on every node, even without replicas. A host-mode port only limits where tasks run. */
-function listIngressPorts(spec: ServiceSpec): readonly Port[] {
-  const { Ports = [] } = (spec['EndpointSpec'] ?? {}) as { readonly Ports?: readonly SwarmPort[] };
-  return Ports.flatMap(({ PublishMode, PublishedPort, TargetPort, Protocol }) =>
-    PublishMode === 'host' || !PublishedPort
-      ? []
-      : [{ hostIp: '', published: PublishedPort, target: TargetPort, protocol: Protocol || 'tcp' }],
+const toPorts = (ports: readonly SwarmPort[]): readonly Port[] =>
+  ports.flatMap(({ PublishedPort, TargetPort, Protocol }) =>
+    PublishedPort ? { hostIp: '', published: PublishedPort, target: TargetPort, protocol: Protocol || 'tcp' } : [],
   );
-}
+
+/** Swarm binds an ingress port on every node, even without replicas. A host-mode port only limits where tasks run. */
+const listNamedPorts = (spec: ServiceSpec): readonly Port[] => toPorts(listIngressPorts(spec));
+
+/** Whether a stack's new revision goes on using a port that Swarm has assigned to one of its services. */
+export const keepsAssignedClaim = ({ swarm }: Desired, { assigned }: PortClaim): boolean =>
+  assigned !== undefined &&
+  (swarm?.services ?? []).some(({ spec }) => spec.Name === assigned.service && keepsAssignedPort(spec, assigned.port));
 
 export function listDeclaredPorts({
   services,
   swarm,
 }: Desired): readonly { readonly port: Port; readonly service: string }[] {
   if (swarm)
-    return swarm.services.flatMap(({ key, spec }) => listIngressPorts(spec).map((port) => ({ port, service: key })));
+    return swarm.services.flatMap(({ key, spec }) => listNamedPorts(spec).map((port) => ({ port, service: key })));
   return services
     .filter(({ replicas }) => replicas > 0)
     .flatMap(({ name, ports }) => ports.map((port) => ({ port, service: name })))
@@ -56,19 +55,28 @@ export function listDeclaredPorts({
 
 export function indexPortClaims(index: ObservedIndex, describeHolder: (project: string, holder: string) => string) {
   const taken = new Map<string, PortClaim[]>();
-  function addClaims(ports: readonly Port[], project: string, holder: string): void {
+  function addClaims(ports: readonly Port[], project: string, holder: string, assigned?: PortClaim['assigned']): void {
     for (const port of ports)
       if (port.published !== 0) {
         const key = formatPort(port);
-        const claim = { hostIp: port.hostIp, holder: describeHolder(project, holder), project };
+        const claim = {
+          hostIp: port.hostIp,
+          holder: describeHolder(project, holder),
+          project,
+          ...(assigned && { assigned }),
+        };
         (taken.get(key) ?? taken.set(key, []).get(key)!).push(claim);
       }
   }
   for (const { state, ports, project, name, labels } of index.observed.containers)
     if (state === 'running' || state === 'paused')
       addClaims(ports, project || (labels[NAMESPACE_LABEL] ?? ''), `container ${name}`);
-  for (const service of index.observed.swarm?.services ?? [])
-    addClaims(listIngressPorts(service.Spec), getNamespace(service), `service ${service.Spec.Name}`);
+  for (const service of index.observed.swarm?.services ?? []) {
+    const [project, { Name }] = [getNamespace(service), service.Spec];
+    addClaims(listNamedPorts(service.Spec), project, `service ${Name}`);
+    for (const port of listAssignedPorts(service))
+      addClaims(toPorts([port]), project, `service ${Name}`, { service: Name, port });
+  }
   return taken;
 }
 

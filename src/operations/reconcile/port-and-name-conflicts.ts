@@ -15,6 +15,7 @@ import {
   type Claimant,
   formatPort,
   indexPortClaims,
+  keepsAssignedClaim,
   listDeclaredNames,
   listDeclaredPorts,
 } from './port-and-name-claims.ts';
@@ -182,15 +183,18 @@ function findPortConflicts(
       const claims = taken.get(key) ?? taken.set(key, []).get(key)!;
       const other = claims.find(
         (claim) =>
-          claim.project !== desired.project &&
+          (claim.project !== desired.project || keepsAssignedClaim(desired, claim)) &&
           !released.has(claim.project) &&
           addressesOverlap(claim.hostIp, port.hostIp),
       );
       if (other && !conflicts.has(stack.name)) {
-        const { holder, project } = other;
+        const { project, assigned } = other;
+        const holder = assigned ? `${other.holder}, because Swarm assigned it to ${assigned.service}` : other.holder;
         const owner = byProject.get(project);
         const isReleased =
-          owner && !listDeclaredPorts(owner.resolved.desired).some((entry) => formatPort(entry.port) === key);
+          owner &&
+          !keepsAssignedClaim(owner.resolved.desired, other) &&
+          !listDeclaredPorts(owner.resolved.desired).some((entry) => formatPort(entry.port) === key);
         conflicts.set(stack.name, { key, service, port, holder, project, releasedBy: isReleased ? owner.name : null });
       }
       if (!other) claims.push({ hostIp: port.hostIp, holder: `stack ${stack.name}`, project: desired.project });

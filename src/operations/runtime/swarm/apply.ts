@@ -18,6 +18,7 @@ import {
   isRolledBack,
 } from '../../../core/swarm/halted-updates.ts';
 import { runsImage } from '../../../core/swarm/images.ts';
+import { keepPortOrder, mustStopForPorts } from '../../../core/swarm/ingress-ports.ts';
 import type { Transition } from '../../../core/swarm/leaving-writers.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
 import { getPlatforms, type Platform, withPlatforms } from '../../../core/swarm/platforms.ts';
@@ -28,6 +29,7 @@ import { isAttemptOf } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import type { RunContext } from '../stack-runtime.ts';
+import { changeIngressPorts } from './change-ports.ts';
 import { createFiles } from './files.ts';
 import { assertWritersReachable, stopLeavingWriters } from './leaving-writers.ts';
 import { RegistryImages } from './registry-images.ts';
@@ -111,9 +113,10 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
     }
     beginChange(change);
     if (change.cause === 'update-paused') countContinuation(deps, stack, change.service);
+    if (mustStopForPorts(spec, live.Spec)) await changeIngressPorts(deps, stack.name, live, spec, ctx);
     const edit = (service: SwarmService): ServiceSpec => {
       recordSentUpdate(deps, stack, change.service, service);
-      return keepTasks(spec, service.Spec, observed, change.repair === 'start');
+      return keepTasks(keepPortOrder(spec, service.Spec), service.Spec, observed, change.repair === 'start');
     };
     await updateService(swarm, live, edit, signal);
   }
