@@ -9,6 +9,10 @@ const INSERT = new RegExp(`^INSERT +(?:IGNORE )?INTO ${NAME} (?:\\((?:\`[^\`]*\`
 const COMMENT = /^(?:$|--|\/\*M?!999999)/;
 const QUOTE = 0x27;
 const OPENING_PARENTHESIS = 0x28;
+const CLOSING_PARENTHESIS = 0x29;
+const COMMA = 0x2c;
+/** The two bytes of `-0`. A server reads that as the integer 0, although it stands for a DOUBLE. */
+const NEGATIVE_ZERO = 0x2d30;
 const SEMICOLON = 0x3b;
 const BACKSLASH = 0x5c;
 
@@ -21,6 +25,8 @@ export class MysqlScanner extends SqlScanner {
   #isInString = false;
   /** Set if the last chunk ended with the backslash of an escape sequence. */
   #isEscaped = false;
+  /** The last two bytes outside strings. */
+  #recent = 0;
 
   #qualify(table = ''): string {
     return `${this.#database}.${table}`.replaceAll('``', '`');
@@ -48,7 +54,7 @@ export class MysqlScanner extends SqlScanner {
     let isInString = this.#isInString;
     let offset = this.#isEscaped ? start + 1 : start;
     for (const { length } = chunk; offset < length; offset++) {
-      const byte = chunk[offset];
+      const byte = chunk[offset]!;
       if (byte === QUOTE) isInString = !isInString;
       else if (isInString) {
         if (byte === BACKSLASH) offset++;
@@ -57,7 +63,11 @@ export class MysqlScanner extends SqlScanner {
         this.addRows(this.#table, this.#rows);
         this.isInRows = false;
         break;
-      }
+      } else if (this.#recent === NEGATIVE_ZERO && (byte === COMMA || byte === CLOSING_PARENTHESIS)) {
+        this.#recent = 0;
+        this.missingText = 'e0';
+        break;
+      } else this.#recent = ((this.#recent << 8) | byte) & 0xffff;
     }
     this.#isInString = isInString;
     this.#isEscaped = offset > chunk.length;

@@ -62,7 +62,8 @@ while read -r address names; do
 done </etc/hosts
 `;
 
-// A partition counts as its root, because a replay may route its rows to another partition.
+// A partition counts as its root, because a replay may route its rows to another partition. To plan a count, the
+// server reads the functions in the table's indexes, which may need a search path. The first row sets one.
 const tables = String.raw`
 rows="'0'"
 [ "$*" != count ] || rows="format('count(*) FROM ONLY %s', c.oid::regclass)"
@@ -76,7 +77,10 @@ WITH RECURSIVE roots AS (
   FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p') AND nspname !~ '^pg_' AND nspname <> 'information_schema'
 )
-SELECT format('SELECT %L, %L, %s', own.hex, CASE WHEN d.objid IS NULL THEN top.hex ELSE '-' END, $rows)
+SELECT CASE row_number() OVER () WHEN 1 THEN (
+  SELECT 'SET search_path = pg_catalog, ' || string_agg(quote_ident(nspname), ', ' ORDER BY nspname <> 'public')
+  FROM pg_namespace WHERE nspname !~ '^pg_'
+) END, format('SELECT %L, %L, %s', own.hex, CASE WHEN d.objid IS NULL THEN top.hex ELSE '-' END, $rows)
 FROM pg_class c JOIN roots ON roots.oid = c.oid JOIN names own ON own.oid = c.oid JOIN names top ON top.oid = root
   LEFT JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e'
 WHERE c.relkind = 'r' \gexec"

@@ -13,6 +13,8 @@ export interface DumpListener {
   /** The text holds one byte per character. A comment, a blank line and the words before rows also count as statements. */
   onStatement(text: string): void;
   onRows?(bytes: Buffer): void;
+  /** The rows need this text, which is not in the dump, at the point that they have reached. */
+  onMissingText?(text: string): void;
 }
 
 /** Digests the definitions of a dump, without what changes in ordinary use: counters, passwords and partitions. */

@@ -39,6 +39,7 @@ export class ReplayInput {
     };
     const scanner = this.#recipe.createScanner({
       onRows: send,
+      onMissingText: (text) => send(Buffer.from(text)),
       onStatement: (statement) => {
         this.digester.onStatement(statement);
         if (!/^(?:\n|--|;)/.test(statement)) this.#remember(statement);

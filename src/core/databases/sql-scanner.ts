@@ -15,6 +15,8 @@ export abstract class SqlScanner implements DumpScanner {
   #line = '';
   #isComplete = false;
   protected isInRows = false;
+  /** `readRows` sets it, and returns, where a value needs more text to be read back as it was. */
+  protected missingText = '';
 
   constructor(listener: DumpListener = { onStatement() {} }) {
     this.#listener = listener;
@@ -40,6 +42,8 @@ export abstract class SqlScanner implements DumpScanner {
       if (this.isInRows) {
         const end = this.readRows(chunk, offset);
         this.#listener.onRows?.(chunk.subarray(offset, end));
+        if (this.missingText !== '') this.#listener.onMissingText?.(this.missingText);
+        this.missingText = '';
         offset = end;
       } else offset = this.#readText(chunk, offset);
     }
