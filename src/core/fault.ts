@@ -360,7 +360,7 @@ export const FAULTS = {
   },
   REPLAY_FAILED: {
     retry: 'manual',
-    help: "the live data is unchanged; run `windlass backups drill STACK` to see the tool's output",
+    help: "the live data is unchanged; `windlass requests ID` on the controller's host names the statement that failed. If it is an index or a constraint, a request with `--replay skip-failed` goes past it",
   },
   ROWS_DIFFER: {
     retry: 'manual',

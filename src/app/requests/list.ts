@@ -67,7 +67,7 @@ export async function listRequests(
       signatures: only === undefined ? [] : await readReceiptSignatures(receipt, trust.anchor.clockSkewMs),
     };
     const reasons = only === undefined ? [] : await listSignerComments(trust, id);
-    const items = listRequestProgress(ctx.deps, id);
+    const items = listRequestProgress(ctx.deps, id, { namesTables: only !== undefined });
     const unclaimed = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
     const discards = unclaimed
       ? await findDiscards(ctx, unclaimed)

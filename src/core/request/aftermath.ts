@@ -11,8 +11,16 @@ import { getNodeName, getProjectName } from '../state/stack-id.ts';
 const describeHold = (stack: string): string =>
   `${stack} is then held at the restored state until a commit changes it, or \`windlass resume ${stack}\` is run on the controller's host.`;
 
+const SKIPS_FAILED =
+  "With `replay: skip-failed`, a database is restored without the indexes, constraints and materialized views that cannot be built. `windlass requests ID` on the controller's host lists them.";
+
 /** Returns sentences, with commands and settings in backticks. */
-export function describeAftermath(request: Request): readonly string[] {
+export const describeAftermath = (request: Request): readonly string[] => [
+  ...('replay' in request && request.replay === 'skip-failed' ? [SKIPS_FAILED] : []),
+  ...describeStacks(request),
+];
+
+function describeStacks(request: Request): readonly string[] {
   switch (request.kind) {
     case 'Purge':
       return [];

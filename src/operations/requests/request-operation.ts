@@ -15,6 +15,7 @@ import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
+import { describeSkipped } from '../restore/replay-report.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { completeSafetyArchives } from '../restore/safety/complete-safety-archives.ts';
 import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
@@ -206,7 +207,9 @@ async function runOperation(
       'RESTORE_FAILED',
       record?.fault?.message ?? 'the restore did not finish; the previous data is in use again',
     );
-  return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}`;
+  const skipped = Object.values(record.replayOutput ?? {}).flat().length;
+  const remark = skipped > 0 ? `; the replay ${describeSkipped(skipped, id)}` : '';
+  return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
 }
 
 export const buildRestoreOptions = (

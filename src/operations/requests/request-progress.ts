@@ -12,13 +12,24 @@ export interface RequestProgressItem {
   readonly transfer?: TransferProgress;
 }
 
-/** The list is empty for a purge and for a request that has not started. */
-export function listRequestProgress(deps: Pick<Dependencies, 'state'>, id: string): readonly RequestProgressItem[] {
+/**
+ * The list is empty for a purge and for a request that has not started. `namesTables` adds the statements that failed in
+ * a replay, which must not be published.
+ */
+export function listRequestProgress(
+  deps: Pick<Dependencies, 'state'>,
+  id: string,
+  { namesTables = false } = {},
+): readonly RequestProgressItem[] {
+  const listItems = (record: RestoreRecord, prefix: string): readonly RequestProgressItem[] => [
+    ...listRestoreItems(record, prefix),
+    ...(namesTables ? listReplayOutput(record, prefix) : []),
+  ];
   const recovered = deps.state.request.recoveries.get(id);
   if (recovered)
     return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
       { item: target, state: message === '' ? state : `${state}: ${message}` },
-      ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listRestoreItems(attempt, `${target}, `)),
+      ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listItems(attempt, `${target}, `)),
     ]);
   const cloned = deps.state.request.clones.get(id);
   if (cloned)
@@ -27,10 +38,10 @@ export function listRequestProgress(deps: Pick<Dependencies, 'state'>, id: strin
       ...(cloned.source ? [{ item: cloned.source.stack, state: cloned.source.state }] : []),
       ...(cloned.restore === null
         ? []
-        : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listRestoreItems(attempt, ''))),
+        : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listItems(attempt, ''))),
     ];
   const restored = deps.state.request.restores.get(id);
-  return restored ? listRestoreItems(restored, '') : [];
+  return restored ? listItems(restored, '') : [];
 }
 
 /** Lists all attempts. An aborted restore is retried under the same ID with a numeric suffix. */
@@ -42,6 +53,11 @@ function listAttempts(deps: Pick<Dependencies, 'state'>, id: string): readonly R
     attempts.push(record);
   }
 }
+
+const listReplayOutput = ({ replayOutput = {} }: RestoreRecord, prefix: string): readonly RequestProgressItem[] =>
+  Object.entries(replayOutput).flatMap(([service, lines]) =>
+    lines.map((state) => ({ item: `${prefix}replay of ${service}`, state })),
+  );
 
 const listRestoreItems = (
   { items, fault, transfer, endedAtMs }: RestoreRecord,

@@ -20,14 +20,9 @@ import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
-import { assertStagedDirectory, replayDatabases } from './replay-databases.ts';
+import { assertStagedDirectory, type ReplayOptions, replayDatabases } from './replay-databases.ts';
 import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
-
-export interface BootOptions {
-  readonly signal: AbortSignal;
-  readonly note: (line: string) => void;
-}
 
 const SUFFIX = '-boot1';
 export const toFirstBootName = (target: string): string =>
@@ -79,7 +74,7 @@ function listBootData({ made, volumes, folders }: RestorePlan): Pick<SyntheticCo
 export async function runFirstBoot(
   ctx: OperationContext,
   plan: RestorePlan,
-  { signal, note }: BootOptions,
+  { signal, note, report }: ReplayOptions,
 ): Promise<void> {
   const { deps } = ctx;
   const { state, settings, clock } = deps;
@@ -99,7 +94,7 @@ export async function runFirstBoot(
   for (const database of manifest.databases ?? []) await assertStagedDirectory(ctx, plan, planned.resolved, database);
   await createPrivateFolders(deps, plan, planned.resolved.desired);
   const evaluated = await deployForRestore(ctx, planned, 'heal', signal);
-  await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note });
+  await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note, report });
   if (plan.restoreJobs.length > 0) {
     // The app's own post_restore hooks run later, on the restored stack.
     const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as EvaluatedStack['stack']['hooks'] };

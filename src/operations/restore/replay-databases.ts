@@ -14,6 +14,7 @@ import { findServer } from '../databases/find-server.ts';
 import type { DatabaseServer } from '../databases/server.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import type { ReplayReport } from './replay-report.ts';
 
 const RESTART_TIMEOUT_MS = 2 * 60_000;
 
@@ -38,12 +39,18 @@ export async function assertStagedDirectory(
   );
 }
 
+export interface ReplayOptions {
+  readonly signal: AbortSignal;
+  readonly note: (line: string) => void;
+  readonly report: ReplayReport;
+}
+
 export async function replayDatabases(
   ctx: OperationContext,
   plan: RestorePlan,
   { databases = [], payloads }: Manifest,
   boot: Resolved,
-  { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
+  { signal, note, report }: ReplayOptions,
 ): Promise<void> {
   const { store } = requireArchiveTools(ctx.deps).archives;
   for (const database of databases) {
@@ -61,8 +68,14 @@ export async function replayDatabases(
     note(`replaying the dump of database ${service}`);
     const payload = payloads.find(({ kind, name }) => kind === 'dump' && name === service)!;
     const dump = requireArchivedFiles(ctx.deps).decode(store.readBlob(payload.blob.digest, signal), payload);
-    await server.replay(dump, database.logins);
-    await server.assertRows(tables);
+    try {
+      const { skipped } = await server.replay(dump, database.logins, { skipsFailed: plan.skipsFailed === true });
+      await server.assertRows(tables);
+      report.onSkipped(service, skipped);
+    } catch (error) {
+      report.onFailed(service, error);
+      throw error;
+    }
     note(`database ${service} has the dump's ${describeTables(tables)}`);
   }
 }

@@ -24,6 +24,7 @@ import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { pinOverlayPaths } from './plan/overlay-data.ts';
+import { createReplayReport } from './replay-report.ts';
 import { rescueWrites } from './rescue-writes.ts';
 import { RestoreJournal } from './restore-journal.ts';
 import { createRestoreRecord, listProjectVolumes } from './restore-record.ts';
@@ -243,7 +244,7 @@ async function bootStagedData(journal: RestoreJournal, signal: AbortSignal): Pro
       await stageData(journal, signal);
     }
     journal.save({ isBooting: true });
-    await runFirstBoot(journal.ctx, journal.plan, { signal, note });
+    await runFirstBoot(journal.ctx, journal.plan, { signal, note, report: createReplayReport(journal) });
     await removeFirstBoot(journal.ctx, journal.plan, signal);
     journal.report('first boot', 'completed and cleaned up');
   }

@@ -17,6 +17,8 @@ export interface RestoreOverrides {
   readonly skipIntegration?: readonly string[];
   /** Defaults to `archived`. */
   readonly images?: 'archived' | 'current';
+  /** Defaults to `strict`. */
+  readonly replay?: 'strict' | 'skip-failed';
   /**
    * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
    */
@@ -115,6 +117,8 @@ export interface RestorePlan {
   readonly restoreJobs: readonly string[];
   /** Absent if the first boot starts every service. */
   readonly bootOnly?: Variant['only'];
+  /** Set if the replay goes past the indexes and constraints that cannot be built. */
+  readonly skipsFailed?: true;
   readonly volumes: readonly StagedVolume[];
   /** Present only for a Swarm stack. */
   readonly volumeNodes?: readonly VolumeNode[];

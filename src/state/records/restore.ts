@@ -58,6 +58,8 @@ export interface RestoreRecord {
   readonly downSinceMs?: number;
   /** The IDs and start times of that server's containers, which must not change until the switch. */
   readonly stoppedServer?: string;
+  /** What the replay of each database has failed at or gone past, by service. It names tables, so it is never published. */
+  readonly replayOutput?: Readonly<Record<string, readonly string[]>>;
   readonly fault: { readonly code: string; readonly message: string } | null;
   /** The status of each step and resource, for display. The keys appear in JSON output and must not change. */
   readonly items: Readonly<Record<string, string>>;

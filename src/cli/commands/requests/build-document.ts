@@ -89,6 +89,7 @@ const readOverrides = (flags: Flags): RequestDocument => ({
 });
 
 const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])[] => [
+  ['replay', textFlag(flags, 'replay')],
   ['safety', textFlag(flags, 'safety')],
   ['then', textFlag(flags, 'then')],
 ];
@@ -138,6 +139,7 @@ export function buildCloneDocument([stack = '']: readonly string[], flags: Flags
     node: textFlag(flags, 'node'),
     secrets: textFlag(flags, 'secrets'),
     ...readOverrides(flags),
+    replay: textFlag(flags, 'replay'),
   });
 }
 

@@ -60,7 +60,13 @@ const images: Flag = {
   help: 'run the archived images, or those that are deployed or tagged now; default archived',
 };
 const safety: Flag = { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' };
+const replay: Flag = {
+  type: 'string',
+  value: 'strict|skip-failed',
+  help: "fail if a database's index or constraint cannot be built, or go on without it; default strict",
+};
 const restoreFlags: Readonly<Record<string, Flag>> = {
+  replay,
   safety,
   // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
   then: {
@@ -182,6 +188,7 @@ export const clone: Command = {
     node,
     secrets: { type: 'string', value: 'copy|mint', help: 'copy the secrets or generate new ones; default mint' },
     ...overrideFlags,
+    replay,
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildCloneDocument),

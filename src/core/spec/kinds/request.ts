@@ -68,6 +68,14 @@ const overrides = {
   images,
 };
 
+const replay = Type.Optional(
+  oneOf(['strict', 'skip-failed'], {
+    description:
+      '`strict` fails if a database cannot be replayed whole, `skip-failed` goes past indexes, constraints and materialized views that cannot be built',
+    default: 'strict',
+  }),
+);
+
 const safety = Type.Optional(
   oneOf(['archive', 'none'], {
     description: '`archive` backs up the live data first, `none` does not',
@@ -93,6 +101,7 @@ export const Restore = Type.Object(
     node: Type.Optional(Name),
     archive: Archive,
     ...overrides,
+    replay,
     safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
     then: afterwards,
@@ -149,6 +158,7 @@ export const Recover = Type.Object(
     ),
     skipIntegration,
     images,
+    replay,
     safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
     then: afterwards,
@@ -171,6 +181,7 @@ export const Clone = Type.Object(
     node: Type.Optional(Name),
     secrets,
     ...overrides,
+    replay,
     ...commonFields,
   },
   {

@@ -33,7 +33,7 @@ import { type ArchivedData, checkTransfer } from './transfer-storage.ts';
 
 export type CloneRequest = Pick<
   Clone,
-  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images'
+  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images' | 'replay'
 > & {
   readonly kind: 'Clone' | 'Move';
   readonly target?: string;
@@ -155,6 +155,7 @@ export async function planClone(
     ...(integrate ? { integrate } : {}),
     ...(skipIntegration ? { skipIntegration } : {}),
     ...(request.images ? { images: request.images } : {}),
+    ...(request.replay ? { replay: request.replay } : {}),
   };
   const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');
   let restorePlan: RestorePlan | null = null;

@@ -59,6 +59,12 @@ export async function describeRestorePlan(
       );
   for (const { service, tables } of manifest.databases ?? [])
     lines.push(`database ${service} is replayed from its dump, and must then have its ${describeTables(tables)}`);
+  if (plan.skipsFailed)
+    lines.push(
+      manifest.databases?.length
+        ? 'the replay goes past indexes, constraints and materialized views that cannot be built: `replay: skip-failed`'
+        : 'the archive has no dump of a declared database, so `replay: skip-failed` changes nothing',
+    );
   for (const { kind, name, rebuilt } of plan.restoreJobs.length > 0 ? manifest.payloads : [])
     for (const path of rebuilt?.paths ?? [])
       lines.push(`${path && `${path} of `}${kind} ${name} is created empty and filled by the first boot`);

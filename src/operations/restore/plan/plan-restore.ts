@@ -257,6 +257,7 @@ export async function planRestore(
     followGit: request.then === 'follow-git',
     boot: { ...manifest.boot },
     restoreJobs: [...manifest.restoreJobs],
+    ...(request.replay === 'skip-failed' && { skipsFailed: true as const }),
     ...(manifest.bootServices && {
       bootOnly: {
         services: manifest.bootServices,

@@ -222,7 +222,7 @@ function listEdges(
 }
 
 function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: RestoreOverrides = {}): RestoreRequest {
-  const { ports, skipIntegration = [], images, safety } = request;
+  const { ports, skipIntegration = [], images, replay, safety } = request;
   const then = getRecoverAftermath(request, node.stack);
   return {
     ...earlier,
@@ -233,6 +233,7 @@ function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: Re
     ports: mergePortOverrides(earlier.ports, ports?.[node.stack]),
     skipIntegration: [...(earlier.skipIntegration ?? []), ...skipIntegration],
     ...(images ? { images } : {}),
+    ...(replay ? { replay } : {}),
     ...(safety ? { safety } : {}),
     ...(then ? { then } : {}),
   };

@@ -1,0 +1,30 @@
+// Stores what the replay of a dump has failed at or gone past. The outcome of a request is published, so it gets only
+// the number, and the statements stay on the controller's host.
+import { Fault } from '../../core/fault.ts';
+import { plural } from '../../core/plural.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+
+export interface ReplayReport {
+  onSkipped(service: string, statements: readonly string[]): void;
+  onFailed(service: string, error: unknown): void;
+}
+
+export const describeSkipped = (count: number, id: string): string =>
+  `went past ${plural(count, 'failed statement')}, which \`windlass requests ${id}\` lists on the controller's host`;
+
+export function createReplayReport(journal: RestoreJournal): ReplayReport {
+  const addOutput = (service: string, lines: readonly string[]) => ({
+    replayOutput: { ...journal.record.replayOutput, [service]: lines.map((line) => journal.ctx.deps.redact(line)) },
+  });
+  return {
+    onSkipped(service, statements) {
+      if (statements.length === 0) return;
+      const lines = statements.map((statement) => `skipped ${statement}`);
+      journal.report(`database ${service}`, describeSkipped(lines.length, 'ID'), addOutput(service, lines));
+    },
+    onFailed(service, error) {
+      const output = error instanceof Fault ? error.data['output'] : undefined;
+      if (Array.isArray(output)) journal.save(addOutput(service, output));
+    },
+  };
+}
