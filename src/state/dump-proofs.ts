@@ -19,7 +19,7 @@ export const listDumpProofs = (state: State, stack: string): ReadonlyMap<string,
   new Map([...state.stack.dumpProofs.entries(`${stack}/`)].map(([id, proofs]) => [id.slice(stack.length + 1), proofs]));
 
 /** Data alone can fail a replay, so after a failure no earlier replay of the same schema counts. */
-export const hasFailed = ({ problem }: DumpProofs): boolean => problem !== undefined && problem.kind !== 'unproven';
+export const hasFailed = ({ failedDump }: DumpProofs): boolean => failedDump !== undefined;
 
 const isSameKind = (a: ReplayedDump, b: ReplayedDump): boolean => a.schema === b.schema && a.image === b.image;
 
@@ -58,15 +58,16 @@ export function recordDumpProblem(
   problem: DumpProblem | null,
   untried?: ReplayedDump,
 ): boolean {
-  const { replayed, problem: previous } = readDumpProofs(state, database);
+  const proofs = readDumpProofs(state, database);
+  const previous = proofs.problem;
   if (!problem) {
-    if (previous) state.stack.dumpProofs.put(toId(database), { replayed });
+    if (previous) state.stack.dumpProofs.put(toId(database), { replayed: proofs.replayed });
     return false;
   }
   const isNew = previous?.kind !== problem.kind;
   const sinceMs = isNew ? problem.sinceMs : previous.sinceMs;
   state.stack.dumpProofs.put(toId(database), {
-    replayed,
+    ...proofs,
     problem: { ...problem, sinceMs },
     ...(untried && { untried }),
   });

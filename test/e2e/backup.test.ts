@@ -105,17 +105,6 @@ describe('a backup of PostgreSQL', () => {
     expect(await runOk('get', PG)).toMatch(/^backup {4}[0-9a-f]{12}, \d+s ago, .* never verified$/m);
   });
 
-  it('fails if the dump fails, and adds no archive', async () => {
-    docker('exec', server(PG), 'sh', '-c', 'mkdir /tmp/aside && mv /usr/lib/postgresql/15/bin/pg_dump /tmp/aside/');
-    try {
-      const { code, err } = await fleet.windlass('backup', PG);
-      expect([code, err]).toEqual([1, expect.stringMatching(/DUMP_FAILED/)]);
-    } finally {
-      docker('exec', server(PG), 'sh', '-c', 'mv /tmp/aside/pg_dump /usr/lib/postgresql/15/bin/');
-    }
-    expect(JSON.parse(await runOk('backups', 'list', PG, '-o', 'json'))).toHaveLength(1);
-  });
-
   it('has jobs that copy it into a new or existing server, which keeps its own password', async () => {
     const dump = join(fleet.dir, 'dump');
     docker(
@@ -189,6 +178,15 @@ describe('a backup of PostgreSQL', () => {
       code: 0,
       out: expect.stringMatching(/: ok,/),
     });
+  });
+
+  it("has the stopped server's files if the dump keeps failing", async () => {
+    docker('exec', server(PG), 'sh', '-c', 'mkdir /tmp/aside && mv /usr/lib/postgresql/15/bin/pg_dump /tmp/aside/');
+    const { code, out, err } = await fleet.windlass('backup', PG);
+    docker('exec', server(PG), 'sh', '-c', 'mv /tmp/aside/pg_dump /usr/lib/postgresql/15/bin/');
+    expect(code, err).toBe(0);
+    expect(err).toContain('warning: database postgres is backed up as stopped files');
+    expect((await show(out.trim())).manifest).not.toHaveProperty('databases');
   });
 });
 

@@ -140,6 +140,10 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('a backup found data gone'), level: 'warning', topic: 'data' },
         coveredBy: [],
       });
+    if (reason === 'DumpReplaced' || reason === 'DumpUnproven') {
+      const summary = reason === 'DumpReplaced' ? 'backups now stop a database' : 'a dump is unproven';
+      notices.push({ content: { ...describe(summary), level: 'warning', topic: 'backup' }, coveredBy: [] });
+    }
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

@@ -27,6 +27,8 @@ export interface RetentionCandidate {
   readonly isDamaged?: boolean;
   /** What happened to the stack's data after this archive, if later ones lack it. */
   readonly loss?: string | undefined;
+  /** The databases that no later archive is known to restore. */
+  readonly lastGoodOf?: readonly string[] | undefined;
 }
 
 export interface RetentionInput {
@@ -110,6 +112,8 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   for (const archive of archives) {
     if (archive.loss !== undefined)
       addReason(archive.id, `the last backup before ${archive.loss}; delete it with \`windlass backups remove\``);
+    for (const service of archive.lastGoodOf ?? [])
+      addReason(archive.id, `the newest that is known to restore database ${service}`);
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
     if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < SAFETY_RETENTION_MS)

@@ -25,6 +25,8 @@ export type EventReason =
   | 'Drilled'
   | 'DrillFailed'
   | 'DrillPartial'
+  | 'DumpReplaced'
+  | 'DumpUnproven'
   | 'EngineRecovered'
   | 'FileConflictResolved'
   | 'FilesAhead'

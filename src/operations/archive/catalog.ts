@@ -1,6 +1,7 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
 
-import { type BackupContents, findLastBeforeLoss } from '../../core/archive/lost-data.ts';
+import { findLastGoodArchives } from '../../core/archive/last-good.ts';
+import { findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type Manifest, type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
 import {
   decideRetention,
@@ -14,6 +15,7 @@ import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
+import { listDumpProofs } from '../../state/dump-proofs.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -370,7 +372,7 @@ export class ArchiveCatalog {
     rules: Omit<RetentionInput, 'archives'>,
   ): Promise<readonly RetentionDecision[]> {
     const candidates: RetentionCandidate[] = [];
-    const backups: BackupContents[] = [];
+    const backups: (Manifest & { readonly id: string })[] = [];
     const foreign: RetentionDecision[] = [];
     for (const archive of archives) {
       const { id } = archive;
@@ -395,7 +397,14 @@ export class ArchiveCatalog {
       }
     }
     const losses = rules.keep === null ? new Map<string, string>() : findLastBeforeLoss(backups);
-    const own = candidates.map((candidate) => ({ ...candidate, loss: losses.get(candidate.id) }));
+    const proofs = listDumpProofs(this.#deps.state, backups[0]?.stack ?? '');
+    const lastGood = rules.keep === null ? null : findLastGoodArchives(backups, proofs);
+    const own = candidates.map(({ id, ...candidate }) => ({
+      ...candidate,
+      id,
+      loss: losses.get(id),
+      lastGoodOf: lastGood?.get(id),
+    }));
     return [...decideRetention({ ...rules, archives: own }), ...foreign];
   }
 

@@ -51,6 +51,7 @@ import { planCapture } from './capture/plan-capture.ts';
 import { listUnreadPaths } from './capture/rebuilt-folders.ts';
 import { confirmResticPayloads } from './confirm-restic.ts';
 import { dumpDatabases } from './dump-databases.ts';
+import { BackupProofs } from './dump-proofs.ts';
 import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
@@ -127,8 +128,12 @@ async function runBackup(
   await probeMainStore(ctx.deps);
   if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
   const restartFaults: Fault[] = [];
-  const work = (isCold = options.move !== undefined) =>
-    writeArchive(ctx, subject, isCold, options, turn, (fault) => void restartFaults.push(fault));
+  const work = async (isCold = options.move !== undefined): Promise<BackupResult> => {
+    const written = await writeArchive(ctx, subject, isCold, options, turn, (fault) => void restartFaults.push(fault));
+    if (written) return written;
+    await turn.resumeRead();
+    return work(isCold);
+  };
   const keepScaledFromHeals = (phase: 'pre_backup' | 'post_backup'): Promise<void> =>
     turn.keepFromHeals(listScaledServices(renderPhaseActions(subject.stack, subject.snapshot, phase)));
   if (!options.isNested) await keepScaledFromHeals('pre_backup');
@@ -212,7 +217,10 @@ async function refreshDumps(
 const describeColdBackup = ({ message }: Fault): string =>
   `the dump failed (${message}); stopping the services and archiving all volumes instead`;
 
-/** A cold backup (`isCold`) archives all volumes, and relies on no dump that a job or hook has written. */
+/**
+ * A cold backup (`isCold`) archives all volumes, and relies on no dump that a job or hook has written. Returns null,
+ * and leaves no archive, if a dump did not replay. The next call then takes that server's files.
+ */
 async function writeArchive(
   nodeCtx: OperationContext,
   subject: HookSubject,
@@ -229,7 +237,7 @@ async function writeArchive(
   }: BackupOptions,
   turn: BackupTurn,
   onRestartFault: (fault: Fault) => void,
-): Promise<BackupResult> {
+): Promise<BackupResult | null> {
   const { stack, resolved } = subject;
   const { desired } = resolved;
   const swarm = desired.swarm ? await openSwarmBackup(nodeCtx, desired, signal) : null;
@@ -271,12 +279,14 @@ async function writeArchive(
     const databases = settings.databases.filter(
       ({ service }) => move === undefined && desired.services.some(({ name }) => name === service),
     );
+    const proofs = new BackupProofs(ctx, resolved, { signal, note, isNested });
     const dumps = await dumpDatabases(ctx, databases, {
       subject,
       settings,
       locations: planned.locations,
       writer,
       repository,
+      proofs,
       toleratesFailure: isNested,
       signal,
       note,
@@ -351,10 +361,12 @@ async function writeArchive(
     // A cancellation ends the wait for the services, so their health is unknown.
     if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
     if (restartFault) onRestartFault(restartFault);
+    if (!(await proofs.replayPending())) return null;
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
     const archive = await mainStore.putManifest(bytes, archives.sign(bytes));
     reusable?.save();
+    const unproven = move === undefined ? proofs.conclude(databases, manifest) : [];
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
     const { partial } = markPartial(manifest);
@@ -364,18 +376,17 @@ async function writeArchive(
     const killed = describeKilledWriters(manifest);
     const previous = purpose === 'backup' ? await readLastManifest(deps, stack.name) : null;
     const emptied = previous ? describeEmptiedData(previous, manifest) : [];
-    for (const line of [...unstopped, ...killed, ...emptied]) note(`warning: ${line}`);
+    for (const line of [...unstopped, ...killed, ...emptied, ...unproven]) note(`warning: ${line}`);
     for (const message of emptied)
       publishEvent(deps, { stack: stack.name, level: 'warning', reason: 'DataEmptied', message, revision: '' });
     // A service with `quiesce: none` keeps running on purpose.
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
+    const ofDumps = [...undumped, ...unproven];
     publishEvent(deps, {
       stack: stack.name,
-      level: partial || hasOtherWriters || undumped.length > 0 ? 'warning' : 'info',
+      level: partial || hasOtherWriters || ofDumps.length > 0 ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...undumped].join(
-        '; ',
-      ),
+      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...ofDumps].join('; '),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };

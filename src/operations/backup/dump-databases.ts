@@ -15,13 +15,15 @@ import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import type { BlobWriter as RepositoryWriter } from '../../ports/blob-repository.ts';
 import { requireArchivedFiles } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
-import { findServer } from '../databases/find-server.ts';
+import { locateServer } from '../databases/find-server.ts';
+import { listOutput } from '../databases/prove-dump.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import type { BlobWriter } from './blob-writer.ts';
 import type { DataLocation } from './capture/data-location.ts';
 import { cleanPath } from './capture/live-mounts.ts';
 import type { RebuiltFolder } from './capture/rebuilt-folders.ts';
+import type { BackupProofs } from './dump-proofs.ts';
 
 export interface DumpInput extends TransferListeners {
   readonly subject: HookSubject;
@@ -29,6 +31,7 @@ export interface DumpInput extends TransferListeners {
   readonly locations: readonly DataLocation[];
   readonly writer: BlobWriter;
   readonly repository: RepositoryWriter | null;
+  readonly proofs: BackupProofs;
   /** A broken database must not block the restore or the deploy that would repair it. */
   readonly toleratesFailure: boolean;
   readonly signal: AbortSignal;
@@ -53,7 +56,7 @@ export async function dumpDatabases(
   const dumped: Dump[] = [];
   const skipped: Dumps['skipped'][number][] = [];
   for (const database of databases) {
-    const result = await dumpDatabase(ctx, database, input).catch((error: unknown) => {
+    const result = await dumpAtMostTwice(ctx, database, input).catch((error: unknown) => {
       if (!input.toleratesFailure || input.signal.aborted || !(error instanceof Fault)) throw error;
       return useFiles(error.message);
     });
@@ -65,12 +68,41 @@ export async function dumpDatabases(
 
 const useFiles = (reason: string): string => `is backed up as stopped files instead of a dump: ${reason}`;
 
-/** A string says why there is no dump. */
-async function dumpDatabase(ctx: OperationContext, database: Database, input: DumpInput): Promise<Dump | string> {
-  const { subject, signal, note, writer } = input;
+/** The engine answers with this status if the container has stopped meanwhile. */
+const isDumpFailure = (error: unknown): error is Fault =>
+  error instanceof Fault && (error.code === 'DUMP_FAILED' || error.data['status'] === 409);
+
+/** A migration or a restart can fail one dump, which is no reason to stop the server. A string says why there is none. */
+async function dumpAtMostTwice(ctx: OperationContext, database: Database, input: DumpInput): Promise<Dump | string> {
+  const { proofs, signal, note } = input;
+  for (let isRetry = false; ; isRetry = true) {
+    let result: Dump | string | Fault;
+    try {
+      result = await dumpDatabase(ctx, database, input);
+    } catch (error) {
+      if (signal.aborted || !isDumpFailure(error)) throw error;
+      note?.(isRetry ? error.message : `${error.message}; trying once more`);
+      proofs.noteOutput(listOutput(error));
+      if (!isRetry) continue;
+      proofs.reject(database.service, error.message);
+      return useFiles(error.message);
+    }
+    if (result instanceof Fault) throw result;
+    return result;
+  }
+}
+
+/** A string says why there is no dump. A fault is returned if the server's files would not help either. */
+async function dumpDatabase(
+  ctx: OperationContext,
+  database: Database,
+  input: DumpInput,
+): Promise<Dump | string | Fault> {
+  const { subject, signal, note, writer, proofs } = input;
   const { service } = database;
-  const server = await findServer(ctx, subject.resolved.desired, database, signal);
-  if (!server) return useFiles('it is not running, or has several replicas');
+  const live = await locateServer(ctx, subject.resolved.desired, database, signal);
+  if (!live) return useFiles('it is not running, or has several replicas');
+  const { server } = live;
   const found = await server.inspect();
   if ('obstacle' in found) return useFiles(found.obstacle);
   const { dataDirectory, sizeBytes, version } = found.facts;
@@ -83,9 +115,9 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   const mount = findHoldingMount(mounts, dataDirectory);
   const refuse = (reason: string) =>
     new Fault('DUMP_FAILED', `no restore could bring database ${service} back: ${reason}`);
-  if (!mount?.data.verdict) throw refuse(`its data directory ${dataDirectory} is on no volume or mounted folder`);
+  if (!mount?.data.verdict) return refuse(`its data directory ${dataDirectory} is on no volume or mounted folder`);
   const { verdict, location, source } = mount.data;
-  if (verdict.status === 'excluded') throw refuse(`\`backup.volumes\` leaves out ${formatSourceGlob(location)}`);
+  if (verdict.status === 'excluded') return refuse(`\`backup.volumes\` leaves out ${formatSourceGlob(location)}`);
   if (verdict.status === 'uncovered') return `is not backed up: ${verdict.help}`;
   const inner = mounts.find(({ target }) => isStrictlyWithin(target, dataDirectory));
   if (inner) return useFiles(`${inner.target} is mounted inside its data directory`);
@@ -101,21 +133,24 @@ async function dumpDatabase(ctx: OperationContext, database: Database, input: Du
   ].find((path) => isStrictlyWithin(path, join(source, inside)));
   if (nested) return useFiles(`its data directory also holds ${nested}, which is mounted elsewhere`);
 
+  const failure = proofs.findFailure(service);
+  if (failure !== null) return useFiles(failure);
   const inexact = await server.findInexactValues();
   if (inexact) return useFiles(inexact);
 
   note?.(`dumping database ${service}`);
-  const settings = await writer.put(Buffer.from(JSON.stringify(await server.readSettings())));
+  const settingsFiles = await server.readSettings();
+  const settings = await writer.put(Buffer.from(JSON.stringify(settingsFiles)));
   const dump = server.dump();
   const repository = isForRestic(input.settings, location) ? input.repository : null;
   const payload = await storeDump(ctx, service, dump.stream, { ...input, repository });
   const tables = [...dump.getTables()];
   note?.(`dumped ${describeTables(tables)}`);
-  return {
-    database: { service, kind: database.kind, version, dataDirectory, logins: [...logins], settings, tables },
-    payload,
-    folder: { source, inside, servers: [service], sizeBytes },
-  };
+  const record = { service, kind: database.kind, version, dataDirectory, logins: [...logins], settings, tables };
+  const taken = { database: record, payload, schema: dump.getSchemaDigest(), settings: settingsFiles, sizeBytes };
+  const rejection = await proofs.admit(live, taken);
+  if (rejection !== null) return useFiles(rejection);
+  return { database: record, payload, folder: { source, inside, servers: [service], sizeBytes } };
 }
 
 function storeDump(

@@ -1,16 +1,13 @@
 // Starts a database's server where no client can reach it: for an upgrade, or for the proof of a dump.
 import { editModel } from '../../core/compose/edit-model.ts';
 import { escapeDollars } from '../../core/compose/project.ts';
+import { withoutInitScripts } from '../../core/databases/init-scripts.ts';
 import type { DatabaseKind } from '../../core/databases/recipe.ts';
-import { isWithin } from '../../core/paths.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type SideContainer, startSideContainer } from './side-container.ts';
 
 /** Without a network, the server has none of the live addresses, and cannot reach the archive of its write-ahead log. */
 const POSTGRES_SETTINGS = ['listen_addresses=localhost', 'logging_collector=off', 'archive_mode=off'];
-
-/** The dump has all that the init scripts once made, so an isolated server gets none of them. */
-export const isInitScript = (path: string): boolean => isWithin(path, '/docker-entrypoint-initdb.d');
 
 /** The caller's model decides what the server mounts. */
 export async function startIsolatedContainer(
@@ -23,8 +20,7 @@ export async function startIsolatedContainer(
   const model = editModel(input.model, (project) => {
     const service = project.services[input.service] ?? {};
     if (!service.entrypoint) service.command ??= command.map(escapeDollars);
-    service.volumes = (service.volumes ?? []).filter(({ target }) => !isInitScript(target));
-    service.configs = (service.configs ?? []).filter(({ target = '' }) => !isInitScript(target));
+    Object.assign(service, withoutInitScripts(service));
     service.network_mode = 'none';
     for (const key of ['networks', 'volumes_from', 'links', 'external_links'] as const) delete service[key];
     if (kind === 'postgres' && /^(?:postgres$|-)/.test(service.command?.[0] ?? ''))

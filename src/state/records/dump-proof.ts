@@ -26,7 +26,7 @@ export interface DumpProofs {
   readonly replayed: readonly ReplayedDump[];
   /** The dump that `unproven` is about. */
   readonly untried?: ReplayedDump;
-  /** The digest of the blob that `failed` is about. */
+  /** The digest of the last dump whose replay failed. It stays until another dump has been replayed. */
   readonly failedDump?: string;
   readonly problem?: DumpProblem;
 }

@@ -9,11 +9,14 @@ import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { describeLiveData } from '../../../src/core/archive/partial.ts';
 import { POSTGRES } from '../../../src/core/databases/postgres.ts';
 import { DUMP_END } from '../../../src/core/databases/recipe.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import type { EventReason } from '../../../src/core/status/event.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { type BackupOptions, backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { listContainerJobs } from '../../../src/operations/mounted-files/stack-mounts.ts';
 import type { ContainerEngine } from '../../../src/ports/container-engine.ts';
+import { listDumpProblems } from '../../../src/state/dump-proofs.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -27,6 +30,9 @@ const ORDERS = Buffer.from('shop.public.orders').toString('hex');
 const SAFETY = { purpose: 'safety', isNested: true } as const;
 
 const declare = (kind: string, fields: object): string => stringify({ apiVersion: 'windlass/v1', kind, ...fields });
+
+const waitForAbort = (signal: AbortSignal): Promise<number> =>
+  new Promise((resolve) => signal.addEventListener('abort', () => resolve(137)));
 
 async function deployShop(settings: object, dataSource = 'data', mediaSource = 'media') {
   const sim = new SimEnvironment();
@@ -48,26 +54,45 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     'shop/load.job.yaml': job,
   });
   await sim.apply();
-  const server = { inspect: `version 15\ndirectory ${DIRECTORY}\n`, dump: `${ROWS}${DUMP_END}\n`, exitCode: 0 };
-  const exec: ContainerEngine['exec'] = async (_, { command: [, , script = ''], stdout }) => {
-    const runs = (name: keyof typeof POSTGRES.scripts): boolean => script.includes(POSTGRES.scripts[name]);
-    if (runs('dump')) stdout?.write(Buffer.from(server.dump));
-    else
-      stdout?.write(
-        Buffer.from(`${runs('inspect') ? server.inspect : runs('tables') ? `${ORDERS} ${ORDERS} 0\n` : ''}.`),
-      );
-    return { exitCode: runs('dump') ? server.exitCode : 0, timedOut: false };
+  const server = {
+    inspect: `version 15\ndirectory ${DIRECTORY}\n`,
+    dump: `${ROWS}${DUMP_END}\n`,
+    /** Returns the exit code of each dump. */
+    endDump: vi.fn((): number => 0),
+    /** Returns the exit code of each replay. */
+    endReplay: vi.fn(async (_signal: AbortSignal): Promise<number> => 0),
+    replayedRows: 2,
+    freeBytes: 2 ** 40,
+    /** What the isolated server sees of its disk. */
+    freeBlocks: 2 ** 30,
   };
-  const backend = {
-    ...sim.deps.archives!,
-    files: { ...archivedFiles, compress: (plain: AsyncIterable<Uint8Array>) => plain },
+  const exec: ContainerEngine['exec'] = async (_, { command, stdin = [], stdout, signal, onLine }) => {
+    const runs = (name: 'dump' | 'inspect' | 'tables' | 'replay') => command[2]?.includes(POSTGRES.scripts[name]);
+    await Array.fromAsync(stdin);
+    if (command[0] === 'stat') onLine({ stream: 'stdout', text: `${server.freeBlocks} 4096` });
+    const tables = `${ORDERS} ${ORDERS} ${command.includes('count') ? server.replayedRows : 0}\n`;
+    const answer = runs('inspect') ? server.inspect : runs('tables') ? tables : '';
+    stdout?.write(Buffer.from(runs('dump') ? server.dump : `${answer}.`));
+    const exitCode = runs('dump') ? server.endDump() : runs('replay') ? await server.endReplay(signal) : 0;
+    return { exitCode, timedOut: false };
   };
-  const ctx = new OperationContext({ ...sim.deps, engine: { ...sim.deps.engine, exec }, archives: backend });
+  const keepPlain = (stream: AsyncIterable<Uint8Array>) => stream;
+  const backend = { ...sim.deps.archives!, files: { ...archivedFiles, compress: keepPlain, decode: keepPlain } };
+  const ctx = new OperationContext({
+    ...sim.deps,
+    engine: { ...sim.deps.engine, exec },
+    archives: backend,
+    payloads: { ...sim.deps.payloads!, findDisk: async () => ({ id: 'disk', path: '/', freeBytes: server.freeBytes }) },
+  });
   const note = vi.fn();
   return {
     sim,
     server,
     note,
+    countEvents: (wanted: EventReason) =>
+      sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === wanted).length,
+    listProblems: () => listDumpProblems(sim.deps.state, 'shop').map(({ kind }) => kind),
+    listProofContainers: () => [...sim.world.engine.containers.values()].filter(({ name }) => name.includes('-proof-')),
     stopServer: () => sim.run(sim.deps.engine.stop(sim.world.container('shop-db-1').id, QUIET_CALL.signal)),
     validate: async () =>
       (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result.diagnostics,
@@ -143,19 +168,78 @@ describe('a declared database', () => {
   });
 
   it.each([
-    ['fails', { exitCode: 1 }],
-    ['is cut off', { dump: ROWS }],
-    ['lacks a table', { dump: `${DUMP_END}\n` }],
-  ])('fails the backup if its dump %s, while a safety archive takes its stopped files', async (_, failure) => {
+    ['its dump fails twice', { endDump: () => 1 }],
+    ['its dump is cut off', { dump: ROWS }],
+    ['its dump lacks a table', { dump: `${DUMP_END}\n` }],
+    ['its replay fails', { endReplay: async () => 3 }],
+    ['its replay loses a row', { replayedRows: 1 }],
+  ])('is archived as stopped files while %s, with one notice', async (_, failure) => {
     const shop = await deployShop(DATABASES);
+    const healthy = { ...shop.server };
     Object.assign(shop.server, failure);
-    await expect(shop.backUp()).rejects.toMatchObject({
-      code: 'DUMP_FAILED',
-      message: expect.not.stringContaining('orders'),
+    for (const options of [{}, SAFETY, {}]) {
+      const { manifest } = await shop.backUp(options);
+      expect(manifest.databases).toBeUndefined();
+      expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'stop' });
+    }
+    expect(await shop.sim.run(shop.sim.deps.archives!.store.list())).toHaveLength(3);
+    expect(shop.countEvents('DumpReplaced')).toBe(1);
+    expect(JSON.stringify(shop.sim.deps.store.events({ limit: 100 }))).not.toContain('orders');
+    expect(shop.listProblems()).toEqual(['files']);
+
+    Object.assign(shop.server, healthy);
+    expect((await shop.backUp()).manifest.databases).toHaveLength(1);
+    expect(shop.listProblems()).toEqual([]);
+    expect(shop.listProofContainers()).toEqual([]);
+  });
+
+  it('keeps running if only one dump fails', async () => {
+    const shop = await deployShop(DATABASES);
+    shop.server.endDump.mockReturnValueOnce(1);
+    expect((await shop.backUp()).manifest.databases).toHaveLength(1);
+    expect(shop.listProblems()).toEqual([]);
+  });
+
+  it('is replayed once for each schema', async () => {
+    const shop = await deployShop(DATABASES);
+    await shop.backUp();
+    shop.server.dump = shop.server.dump.replace('\n2\n', '\n3\n');
+    await shop.backUp();
+    expect(shop.server.endReplay).toHaveBeenCalledTimes(1);
+    shop.server.dump = `CREATE VIEW "public"."one" AS SELECT 1;\n${shop.server.dump}`;
+    await shop.backUp(SAFETY);
+    expect(shop.server.endReplay).toHaveBeenCalledTimes(2);
+  });
+
+  it.each([
+    ['before', { freeBytes: 1024 }],
+    ['during', { freeBlocks: 1, endReplay: waitForAbort }],
+  ])('has an unproven dump for as long as room is lacking %s the replay', async (_, lack) => {
+    const shop = await deployShop(DATABASES);
+    const roomy = { ...shop.server };
+    Object.assign(shop.server, lack);
+    await shop.backUp();
+    expect((await shop.backUp()).manifest.databases).toHaveLength(1);
+    expect(shop.countEvents('DumpUnproven')).toBe(1);
+    expect(shop.listProblems()).toEqual(['unproven']);
+    expect(shop.listProofContainers()).toEqual([]);
+
+    Object.assign(shop.server, roomy);
+    await shop.backUp();
+    expect(shop.listProblems()).toEqual([]);
+  });
+
+  it('has neither an archive nor a problem if the backup is cancelled during the replay', async () => {
+    const shop = await deployShop(DATABASES);
+    const cancel = new AbortController();
+    shop.server.endReplay.mockImplementation(async () => {
+      cancel.abort(new Fault('CANCELLED', 'the operator gave up'));
+      return 137;
     });
-    const { manifest } = await shop.backUp(SAFETY);
-    expect(manifest.databases).toBeUndefined();
-    expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'stop' });
+    await expect(shop.backUp({ signal: cancel.signal })).rejects.toMatchObject({ code: 'CANCELLED' });
+    expect(await shop.sim.run(shop.sim.deps.archives!.store.list())).toEqual([]);
+    expect(shop.listProblems()).toEqual([]);
+    expect(shop.listProofContainers()).toEqual([]);
   });
 
   it('is stopped despite `quiesce: none` if it cannot be dumped, in an archive that older releases read', async () => {

@@ -1,0 +1,142 @@
+// Replays a dump into an empty, isolated server, to find out whether a restore could use it. It stops nothing.
+import type { DatabaseRecord } from '../../core/archive/manifest.ts';
+import { Fault } from '../../core/fault.ts';
+import { formatSize } from '../../core/size.ts';
+import { isLeaseLost } from '../../state/lease-scope.ts';
+import type { OperationContext } from '../context.ts';
+import { getStacksDir } from '../stack-paths.ts';
+import { startIsolatedContainer } from './isolated-container.ts';
+import { withProofContainer } from './proof-containers.ts';
+import { DatabaseServer, type SettingsFile } from './server.ts';
+import type { SideContainer } from './side-container.ts';
+
+const MIB = 1024 * 1024;
+/** The live server usually writes to the same disk, so a replay leaves it this much. */
+const RESERVE_BYTES = 256 * MIB;
+/** A replay also writes its data to the write-ahead log, which PostgreSQL recycles at this size by default. */
+const MAX_LOG_BYTES = 1024 * MIB;
+const DISK_POLL_MS = 2_000;
+
+export interface ProofInput {
+  readonly database: DatabaseRecord;
+  readonly container: Omit<SideContainer, 'name'>;
+  readonly settings: readonly SettingsFile[];
+  /** The live server's estimate of its data on disk. */
+  readonly sizeBytes: number;
+  readDump(signal: AbortSignal): AsyncIterable<Uint8Array>;
+}
+
+export type Verdict =
+  | { readonly kind: 'replayed' }
+  /** `output` may name tables and quote values. */
+  | { readonly kind: 'failed'; readonly reason: string; readonly output: readonly string[] }
+  /** The cause says nothing about the dump. */
+  | { readonly kind: 'unproven'; readonly reason: string };
+
+interface ProofOptions {
+  readonly signal: AbortSignal;
+  readonly note?: ((line: string) => void) | undefined;
+}
+
+/** `ctx` is that of the live server's node, which has the image. Throws if it is cancelled or the stored dump is damaged. */
+export async function proveDump(ctx: OperationContext, input: ProofInput, options: ProofOptions): Promise<Verdict> {
+  const { desired, service } = input.container;
+  const container = `${desired.project}-${service}-proof-${ctx.deps.clock.id().slice(-8)}`;
+  try {
+    await assertRoom(ctx, input.sizeBytes, options.signal);
+    return await withProofContainer(ctx, { stack: desired.stack, container }, options, (signal) =>
+      judgeReplay(ctx, container, input, signal),
+    );
+  } catch (error) {
+    options.signal.throwIfAborted();
+    if (!(error instanceof Fault) || isLeaseLost(error) || error.code === 'ARCHIVE_DAMAGED') throw error;
+    return { kind: 'unproven', reason: error.message };
+  }
+}
+
+async function assertRoom({ deps }: OperationContext, sizeBytes: number, signal: AbortSignal): Promise<void> {
+  const disk = await deps.payloads?.findDisk('volumes', signal);
+  const neededBytes = sizeBytes + Math.min(sizeBytes, MAX_LOG_BYTES) + RESERVE_BYTES;
+  if (!disk || disk.freeBytes >= neededBytes) return;
+  const sizes = `${formatSize(neededBytes)} on the disk of Docker's volumes, and ${formatSize(disk.freeBytes)} are free`;
+  throw new Fault('PAYLOAD_NO_SPACE', `there is no room for a replay, which needs ${sizes}`);
+}
+
+const createNoRoomFault = (): Fault =>
+  new Fault('PAYLOAD_NO_SPACE', "there is no room for a replay, which would fill the disk of Docker's volumes");
+
+/** Throws if the attempt says nothing about the dump. */
+async function judgeReplay(
+  ctx: OperationContext,
+  container: string,
+  input: ProofInput,
+  parent: AbortSignal,
+): Promise<Verdict> {
+  const { deps } = ctx;
+  const { database } = input;
+  // In the stack's own project, a deploy could remove the container and leave its volumes behind.
+  const projectDir = `${getStacksDir(deps.settings.stateDir)}/${container}`;
+  const desired = { ...input.container.desired, project: container, projectDir };
+  await startIsolatedContainer(deps, database.kind, { ...input.container, name: container, desired }, parent);
+  const ended = new AbortController();
+  const signal = AbortSignal.any([parent, ended.signal]);
+  const watching = waitForFullDisk(ctx, container, database.dataDirectory, signal).then(
+    () => ended.abort(createNoRoomFault()),
+    () => {},
+  );
+  try {
+    await replay(new DatabaseServer(deps, container, database, signal), input, signal);
+    return { kind: 'replayed' };
+  } catch (error) {
+    signal.throwIfAborted();
+    if (!(error instanceof Fault)) throw error;
+    const output = listOutput(error);
+    if (output.some(isAboutFullDisk)) throw createNoRoomFault();
+    const { kind: state } = await deps.jobs.find(container, signal);
+    const isOfServer = ['REPLAY_FAILED', 'ROWS_DIFFER', 'DUMP_FAILED'].includes(error.code) || state === 'ended';
+    if (!isOfServer || state === 'absent') throw error;
+    return { kind: 'failed', reason: error.message, output };
+  } finally {
+    ended.abort();
+    await watching;
+  }
+}
+
+async function replay(server: DatabaseServer, input: ProofInput, signal: AbortSignal): Promise<void> {
+  await server.waitUntilReady();
+  // The replay may depend on the settings, for example on a preloaded library.
+  if (await server.writeSettings(input.settings)) {
+    await server.deps.engine.restart(server.containerId, signal);
+    await server.waitUntilReady();
+  }
+  await server.replay(input.readDump(signal), input.database.logins);
+  await server.assertRows(input.database.tables);
+}
+
+/** The lines that the database's tools printed before they failed. */
+export const listOutput = ({ data: { output } }: Fault): readonly string[] =>
+  Array.isArray(output) ? output.map(String) : [];
+
+/** Shared memory runs out with the same words, and would do so in a restore too. */
+const isAboutFullDisk = (line: string): boolean =>
+  /No space left on device|Disk (?:is )?full/i.test(line) && !line.includes('shared memory');
+
+/** The size is only an estimate, and other programs write too. The container sees its disk even if this process cannot. */
+async function waitForFullDisk(
+  { deps }: OperationContext,
+  container: string,
+  directory: string,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let freeBytes = Infinity; freeBytes >= RESERVE_BYTES / 2; ) {
+    await deps.clock.sleep(DISK_POLL_MS, signal);
+    const onLine = ({ text }: { readonly text: string }): void => {
+      const [, blocks, blockBytes] = /^(\d+) (\d+)$/.exec(text) ?? [];
+      if (blocks) freeBytes = Number(blocks) * Number(blockBytes);
+    };
+    // The server may be restarting.
+    await deps.engine
+      .exec(container, { command: ['stat', '-f', '-c', '%a %S', directory], signal, onLine })
+      .catch(() => {});
+  }
+}
