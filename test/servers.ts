@@ -22,6 +22,8 @@ export type ServerName =
   | 'gitea'
   | 'docker-compose'
   | 'postgres'
+  | 'postgres-14'
+  | 'mysqld'
   | 'sshd'
   | 'docker-registry'
   | 'systemd-analyze'

@@ -1,26 +1,36 @@
 // Runs each recipe on real servers: dumps one, and replays it into another that has other passwords and init scripts.
+// WINDLASS_SEEDS selects the generated databases.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Readable } from 'node:stream';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../src/adapters/clock/real-clock.ts';
 import { resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../../src/adapters/docker/docker-engine.ts';
 import { run } from '../../src/adapters/process/run.ts';
+import type { Fault } from '../../src/core/fault.ts';
 import { DatabaseServer } from '../../src/operations/databases/server.ts';
 import { docker } from '../e2e/fleet.ts';
-import { sweep } from '../sweep.ts';
+import { listSeeds } from '../simulation/seeds.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { ensureImage } from './app-images/debian-image.ts';
 import { MARIADB_IMAGE } from './app-images/mariadb-image.ts';
+import { ensureMysqlImage, MYSQL } from './app-images/mysql-image.ts';
 import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
 import { MYSQL_DATA, POSTGRES_DATA } from './databases/awkward-data.ts';
+import { MYSQL_APPLICATION } from './databases/mysql-application.ts';
+import { POSTGRES_APPLICATION } from './databases/postgres-application.ts';
+import { Dice } from './databases/random-table.ts';
 
 const SERVERS = [
   { kind: 'postgres', image: `${POSTGRES}:15`, ensure: ensurePostgresImages, ...POSTGRES_DATA },
   { kind: 'mariadb', image: MARIADB_IMAGE.tag, ensure: () => ensureImage(MARIADB_IMAGE), ...MYSQL_DATA },
   { kind: 'postgres', image: `${POSTGRES}:18`, ensure: ensurePostgresImages, ...POSTGRES_DATA },
+  { kind: 'mysql', image: MYSQL, ensure: ensureMysqlImage, ...MYSQL_DATA },
 ] as const;
+const SEEDS = listSeeds(IS_FULL_SWEEP ? '1-3' : '1');
 const NEW_PASSWORD = `it's a \\ "pass" $word`;
 
 const clock = new RealClock();
@@ -28,6 +38,7 @@ const engine = openDockerEngine({ run, clock, host: resolveEngineHost(process.en
 afterAll(() => engine.close());
 
 describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', ({ kind, image, ...data }) => {
+  const application = kind === 'postgres' ? POSTGRES_APPLICATION : MYSQL_APPLICATION;
   const cleanups: (() => void)[] = [];
   let source: DatabaseServer;
   let target: DatabaseServer;
@@ -35,7 +46,13 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
   const query = ({ containerId }: DatabaseServer, input: string): string =>
     execFileSync('docker', ['exec', '-i', containerId, 'sh', '-c', data.client], { input, encoding: 'utf8' });
 
-  async function startServer(password: string): Promise<DatabaseServer> {
+  async function readDump(): Promise<{ readonly text: string; readonly schemaDigest: string }> {
+    const dump = source.dump();
+    const text = Buffer.concat(await Array.fromAsync(dump.stream)).toString('latin1');
+    return { text, schemaDigest: dump.getSchemaDigest() };
+  }
+
+  async function startServer(password: string, ...flags: string[]): Promise<DatabaseServer> {
     const folder = mkdtempSync(join(tmpdir(), 'wlt-recipe-'));
     cleanups.push(() => rmSync(folder, { recursive: true }));
     chmodSync(folder, 0o755);
@@ -46,6 +63,7 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
       'run',
       '-d',
       '--pull=never',
+      ...flags,
       ...mounts,
       ...data.environment.map((entry) => `--env=${entry}`),
       image,
@@ -58,7 +76,11 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
 
   beforeAll(async () => {
     await data.ensure();
-    [source, target] = await Promise.all([startServer('the first password'), startServer(NEW_PASSWORD)]);
+    // With little shared memory, a small table is enough to make parallel workers fail.
+    [source, target] = await Promise.all([
+      startServer('the first password'),
+      startServer(NEW_PASSWORD, '--shm-size=6m'),
+    ]);
     query(source, data.fill);
   });
 
@@ -91,7 +113,10 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
     async function* endless(): AsyncGenerator<Buffer> {
       for (;;) yield Buffer.from('SELECT nonsense;\n'.repeat(5_000));
     }
-    await expect(target.replay(endless())).rejects.toMatchObject({ code: 'REPLAY_FAILED' });
+    await expect(target.replay(endless())).rejects.toMatchObject({
+      code: 'REPLAY_FAILED',
+      data: { output: expect.arrayContaining(['statement: SELECT nonsense;']) },
+    });
   });
 
   it('fails a replay whose dump cannot be read to its end', async () => {
@@ -110,6 +135,51 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
       if (sizeBytes > 100_000) break;
     }
     expect(docker('top', source.containerId, '-o', 'pid,comm')).not.toContain('dump');
+  });
+
+  it.each(SEEDS)('brings back the extreme values and the definitions of seed %i', async (seed) => {
+    const { fill, contents } = application.generate(new Dice(seed));
+    query(source, `DELETE FROM orders;\n${fill}`);
+    const dump = source.dump();
+    await target.replay(dump.stream);
+    await target.assertRows(dump.getTables());
+    expect(query(target, contents)).toBe(query(source, contents));
+  });
+
+  for (const seed of SEEDS)
+    for (const { subject, fill, contents } of application.generateLossy(new Dice(seed)))
+      it(`changes no ${subject} of seed ${seed} unnoticed`, async () => {
+        query(source, fill);
+        onTestFinished(() => void query(source, `${application.connect}DROP TABLE lossy`));
+        const chunks = await Array.fromAsync(source.dump().stream).catch((error: Fault) => error);
+        if (Array.isArray(chunks)) {
+          await target.replay(Readable.from(chunks));
+          expect(query(target, contents)).toBe(query(source, contents));
+        } else expect(chunks.message).toContain(await source.findInexactValues());
+      });
+
+  it('gives the schema a new digest after a migration, but not after ordinary use', async () => {
+    const { schemaDigest } = await readDump();
+    query(source, application.connect + application.use);
+    expect((await readDump()).schemaDigest).toBe(schemaDigest);
+    query(source, application.connect + application.migrate);
+    expect((await readDump()).schemaDigest).not.toBe(schemaDigest);
+  });
+
+  it('names an index that cannot be built, and goes past it only if asked to', async () => {
+    query(source, application.connect + application.violate);
+    const { text, schemaDigest } = await readDump();
+    const openDump = () => Readable.from([Buffer.from(application.damage?.(text) ?? text, 'latin1')]);
+    await expect(target.replay(openDump())).rejects.toMatchObject({
+      code: 'REPLAY_FAILED',
+      message: expect.not.stringContaining('broken'),
+      data: { output: expect.arrayContaining([expect.stringMatching(/^statement: .*broken/)]) },
+    });
+    expect(await target.replay(openDump(), [], { skipsFailed: true })).toEqual({
+      schemaDigest,
+      skipped: application.skipped.map((statement) => expect.stringMatching(statement)),
+    });
+    expect(query(target, `${application.connect}SELECT count(*) FROM broken`)).toBe('2\n');
   });
 
   it('names what keeps a dump from bringing the server back', async () => {
