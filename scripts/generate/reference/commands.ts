@@ -16,7 +16,7 @@ const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> 
   [EXIT.declined]: 'the confirmation was declined',
   [EXIT.refused]: 'refused by trust or policy',
   [EXIT.locked]: 'another process holds the lock',
-  [EXIT.inconclusive]: 'a rehearsal could not run, or had no data to run on',
+  [EXIT.inconclusive]: 'a rehearsal could not run or had no data to run on, or a drill could check only the data',
 };
 
 const OTHER_TITLE = 'More commands';

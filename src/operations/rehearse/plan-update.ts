@@ -34,7 +34,7 @@ export async function describePurpose(
   update: EvaluatedStack,
   manifest: Manifest,
   onClientLeftOut: (service: string) => void,
-): Promise<Required<CopyPurpose>> {
+): Promise<Required<Pick<CopyPurpose, 'subjects' | 'update'>>> {
   const { stack, applied, resolved, images, health } = update;
   const identify = ({ digest, hash, build, mounts }: DesiredService): string =>
     JSON.stringify([digest ?? hash, build?.digest, mounts.map((mount) => mount.digest)]);

@@ -20,8 +20,11 @@ export interface ActiveDrillRecord {
 export interface LastDrill {
   /** The archive ID, or an empty string if no archive was found. */
   readonly archive: string;
-  /** `partial` means that the drill passed, but some of the stack's data was not in the archive or not used. */
-  readonly outcome: 'verified' | 'partial' | 'failed';
+  /**
+   * `partial` means that the drill passed, but some of the stack's data was not in the archive or not used.
+   * `inconclusive` means that the data was restored, but the services cannot run in isolation.
+   */
+  readonly outcome: 'verified' | 'partial' | 'inconclusive' | 'failed';
   /** The error code, or an empty string on success. */
   readonly code: string;
   /** The summary or error message, with secrets redacted. */

@@ -155,6 +155,44 @@ describe('the copy', () => {
     expect(await t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never }))).toMatchObject({ outcome });
   });
 
+  it.each([
+    ['is the only one', { app: { cap_add: ['NET_ADMIN'] } }],
+    [
+      'is named by a hook',
+      {
+        app: { cap_add: ['NET_ADMIN'] },
+        services: { side: { image } },
+        settings: { hooks: { test: [{ 'wait-healthy': ['app'] }] } },
+      },
+    ],
+  ])('ends a drill as inconclusive if the service that needs the host %s', async (_why, first) => {
+    const t = await deployShop(first);
+    await t.backUp();
+    t.breakService('shop-drill/app');
+    const { code, out } = await windlass(t.world.sim, ['backups', 'drill', 'shop', '-o', 'json']);
+    expect(JSON.parse(out)).toMatchObject({ outcome: 'inconclusive' });
+    expect(code).toBe(7);
+    expect(t.world.ctx.deps.state.stack.lastPassedDrills.get('shop')).toBeNull();
+  });
+
+  it('fails a drill if a service that needs nothing of the host crashes beside one that does', async () => {
+    const t = await deployShop({ services: { side: VPN } });
+    await t.backUp();
+    for (const service of ['app', 'side']) t.breakService(`shop-drill/${service}`);
+    await expect(t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never }))).rejects.toMatchObject({
+      data: { service: 'app' },
+    });
+  });
+
+  it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', async () => {
+    const t = await deployShop({ settings: { hooks: { test: FAILING_HOOKS.pre_update } } });
+    await t.backUp();
+    const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
+    expect((await failDrill()).data.cure).toBeUndefined();
+    await t.apply({ version: 1, settings: { hooks: { test: [{ sleep: '1s' }] } } });
+    expect((await failDrill()).data.cure).toContain('windlass backup shop');
+  });
+
   const withDatabase = (settings, volumes = ['data:/data']) => ({
     app: { networks: ['shared'], environment: { URL: 'postgres://web:x@postgres/web' } },
     top: { networks: { shared: { name: 'pg_default', external: true } } },

@@ -251,6 +251,7 @@ export const drill: Command = {
       io.print(
         `${result.archive}: ${result.outcome} in ${formatElapsed(result.durationMs)}: ${oneLine(result.message)}`,
       );
+    if (result.outcome === 'inconclusive') return EXIT.inconclusive;
     return result.outcome === 'verified' ? EXIT.done : EXIT.failed;
   },
 };

@@ -25,6 +25,7 @@ import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
 import { cleanUpDrills, recordAnonymousVolumes } from './clean-up.ts';
 import { createDrillVault } from './drill-vault.ts';
+import { findIsolatedServices } from './isolation-failure.ts';
 import { backUpForCopy, ignoreUnresolved, type Neighbour } from './neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, type StartedCopy, startCopy } from './sidecars.ts';
 
@@ -235,7 +236,11 @@ async function restoreCopy(
           ),
       });
       const { evaluated, fault } = started;
-      if (fault && !purpose.update) throw fault;
+      if (fault && !purpose.update) {
+        const isolated = purpose.onIsolated ? await findIsolatedServices(restoreCtx, first, evaluated, fault) : [];
+        if (isolated.length === 0) throw fault;
+        purpose.onIsolated?.(isolated);
+      }
       if (fault) acceptBrokenCopy(restoreCtx, evaluated, fault);
       return evaluated;
     },

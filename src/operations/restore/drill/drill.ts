@@ -16,6 +16,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withActivity } from '../../guards/with-activity.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
+import { explainArchivedHooks } from './archived-hooks.ts';
 import {
   archiveStatelessNeighbours,
   type CopyOptions,
@@ -81,15 +82,28 @@ async function runDrill(
       (name) => findRecoveryArchive(deps, name),
     );
     const isolatedCtx = createIsolatedContext(ctx);
-    const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members }, options);
-    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
-    const health = (await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook))
-      ? 'restored, and the `test` hooks passed'
-      : 'restored and healthy; the stack has no `test` hooks';
+    const isolated: string[] = [];
+    const purpose = { subjects: [], onIsolated: (services: readonly string[]) => void isolated.push(...services) };
+    const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members, purpose }, options);
     const { manifest } = members.at(-1)!;
     const counts = (manifest.databases ?? []).map(
       ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
     );
+    if (isolated.length > 0) {
+      const message = [
+        `the data was restored and matches the archive, but no service was checked: ${isolated.join(', ')} cannot run in isolation, without access to the host`,
+        ...counts,
+        ...describeUncoveredData(manifest),
+      ].join('; ');
+      return recordResult(deps, run, { archive, code: '', outcome: 'inconclusive', message: deps.redact(message) });
+    }
+    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
+    const hasTests = await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook).catch(
+      async (error: unknown) => Promise.reject(await explainArchivedHooks(ctx, stack, evaluated.stack, error)),
+    );
+    const health = hasTests
+      ? 'restored, and the `test` hooks passed'
+      : 'restored and healthy; the stack has no `test` hooks';
     const summary = [health, ...counts, ...leftOut.map((name) => `service ${name} cannot run in isolation`)].join('; ');
     const unread = leftOut.filter(
       (name) => manifest.mounts?.some(({ service, status }) => service === name && status === 'captured') ?? true,
@@ -119,6 +133,7 @@ async function runDrill(
 const DRILL_EVENTS = {
   verified: { level: 'info', reason: 'Drilled' },
   partial: { level: 'warning', reason: 'DrillPartial' },
+  inconclusive: { level: 'info', reason: 'DrillPartial' },
   failed: { level: 'error', reason: 'DrillFailed' },
 } as const;
 

@@ -17,6 +17,8 @@ const EXPORTED_PATHS = /^\/(?:$|(?:proc|sys|dev|run|var\/(?:run|log|lib\/docker)
 export interface CopyPurpose {
   /** The services that the copy exists for, such as those that an update changes. */
   readonly subjects: readonly string[];
+  /** Only for the stack of a drill. The copy is then kept if it fails because these services need the host. */
+  readonly onIsolated?: (services: readonly string[]) => void;
   /** Only for the stack of a rehearsal. */
   readonly update?: {
     readonly stack: LoadedStack;
@@ -78,7 +80,7 @@ const hasArchivedData = ({ mounts }: Manifest, project: ComposeProject, service:
   mounts?.some((mount) => mount.service === service && mount.status === 'captured') ??
   listMounts(project, service).some(({ read_only: isReadOnly, target }) => !isReadOnly && !SYSTEM_PATHS.test(target));
 
-const listWords = (value: unknown): readonly string[] =>
+export const listWords = (value: unknown): readonly string[] =>
   typeof value === 'object' && value !== null ? Object.entries(value).flat().flatMap(listWords) : [String(value)];
 
 /** Lists the services that the copy may do without. A useless one is not even tried, because it may fail at any time. */
