@@ -1,7 +1,14 @@
 // Queues a stack that waits for a backup or rehearsal as soon as that work moves on. No engine event tells of that.
+
+import type { Dependencies } from '../operations/dependencies.ts';
 import { ACTIVITY_POLL_MS } from '../operations/guards/with-activity.ts';
 import { listActivities } from '../state/activities.ts';
-import type { ControllerScope } from './scope.ts';
+import { toActivityId } from '../state/records/activity.ts';
+import { type ControllerScope, RETRY_MS } from './scope.ts';
+
+/** Returns when to try again for a stack's lease. A backup holds it only for a moment. */
+export const getLeaseRetryMs = (deps: Dependencies, stack: string): number =>
+  listActivities(deps, stack).some(({ id }) => id === toActivityId(stack, 'backup')) ? ACTIVITY_POLL_MS : RETRY_MS;
 
 export class ActivityWatch {
   readonly #scope: ControllerScope;

@@ -13,6 +13,7 @@ import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
+import { getLeaseRetryMs } from './activity-watch.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
 export class PartialHealer {
@@ -74,7 +75,9 @@ export class PartialHealer {
     if (heals.length === 0 || stack?.drift !== 'heal' || revision.blocksHeal(stack) || stop.aborted) return;
     const nowMs = deps.clock.nowMs();
     const healTimes = readHealTimes(deps, name);
-    const delayMs = isLockedExclusively(deps, name) ? RETRY_MS : nextHealMs(healTimes, nowMs) - nowMs;
+    const delayMs = isLockedExclusively(deps, name)
+      ? getLeaseRetryMs(deps, name)
+      : nextHealMs(healTimes, nowMs) - nowMs;
     if (delayMs > 0) {
       queue.hintAfter(name, delayMs, 'schedule');
       return;

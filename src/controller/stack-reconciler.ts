@@ -15,6 +15,7 @@ import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { cancelForRemedy } from '../operations/guards/make-way.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
+import { isHalfDeployed } from '../operations/jobs/run-job.ts';
 import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { listPredecessorWindows } from '../operations/lifecycle/removal-windows.ts';
@@ -34,7 +35,7 @@ import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
-import { ActivityWatch } from './activity-watch.ts';
+import { ActivityWatch, getLeaseRetryMs } from './activity-watch.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import { PartialHealer } from './partial-healer.ts';
@@ -316,6 +317,7 @@ export class StackReconciler {
       const outcome = { kind: 'waiting-for-activity', activity } as const;
       this.#activities.queueOnChange(name, run.activities);
       if (operation === 'heal') await this.#partialHealer.healAround(evaluated, [], run.trigger);
+      else if (activity.kind === 'rehearsal') await this.#healBesideRehearsal(run, evaluated.index);
       const remedy = healsFirst || isAutomaticRetry(deps, evaluated) ? null : findRemedy(deps, evaluated);
       if (operation === 'heal' || run.blockage || (remedy && cancelForRemedy(deps, remedy)))
         return this.#report(run, evaluated, outcome);
@@ -338,7 +340,7 @@ export class StackReconciler {
     this.#report(run, evaluated, { kind: 'progressing' });
     // Another process has the lease. This must not count as a failure, because the backoff would ignore the events of
     // the stack, for minutes after a long wait.
-    if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
+    if (isLockedExclusively(deps, name)) return { kind: 'after', ms: getLeaseRetryMs(deps, name) };
     reporter.log(`${decision.kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${run.trigger})`, {
       stack: name,
     });
@@ -347,6 +349,13 @@ export class StackReconciler {
     if (hold) return this.#report(run, evaluated, getHoldOutcome(hold));
     const fault = await this.#deploy(run, evaluated, interrupted);
     return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
+  }
+
+  /** Another process has stored the attempt of its deploy, but has changed nothing yet. */
+  async #healBesideRehearsal({ name, trigger }: Reconcile, index: ObservedIndex): Promise<void> {
+    const { deps, ctx } = this.#scope;
+    const applied = isHalfDeployed(deps, name) ? null : await ctx.revisions.evaluateApplied(name, index);
+    if (applied?.diff.situation === 'drift') await this.#partialHealer.healAround(applied, [], trigger);
   }
 
   /** A stack that has only lost a container needs no fix, so its deploy overtakes other work only if no heal helps. */

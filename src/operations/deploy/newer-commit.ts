@@ -9,7 +9,7 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployRun, DeployTarget } from './deploy-run.ts';
 import { createJobReporter } from './report-waiting.ts';
 
-/** For a step that changes no container, and so may end at any moment. */
+/** For a step that leaves the containers as it found them, and so may end at any moment. */
 export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
   ...step,
   execute: (ctx, target) =>

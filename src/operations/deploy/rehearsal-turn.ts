@@ -1,7 +1,9 @@
 // Leaves the live stack to its jobs, backups and restarts while a deploy rehearses its update, and takes it back for the
 // steps that follow. Only another deploy, a prune and a restore wait for the rehearsal.
+
 import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { formatSince } from '../../core/status/activity.ts';
 import type { RehearsalTurn } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
@@ -13,6 +15,7 @@ import { overtakesJobs, waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { findRemedy } from '../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
+import { showProgress } from './report-waiting.ts';
 
 export const isStoppedByHand = ({ store }: Dependencies, stack: string): boolean =>
   store.holds(stack).some(({ kind }) => kind === 'stopped');
@@ -31,31 +34,37 @@ export async function withRehearsalTurn(
   const start = { slot: 'rehearsal-step', stack, kind: 'rehearsal', trigger: 'deploy', run: run?.id } as const;
   const flags = { isCancellable: true, isInTheWay: true, isPartOfDeploy: true };
   try {
-    await withActivity(deps, { ...start, ...flags }, signal, async ({ signal }) => {
-      const waitForBackup = async (): Promise<void> => {
-        const blocker = findBlocker(deps, 'deploy', subject);
-        if (blocker?.activity) note(`waiting, because ${blocker.reason}`);
+    await withActivity(deps, { ...start, ...flags }, signal, async ({ signal, read, update }) => {
+      const waitForOtherWork = async (): Promise<(() => void) | null> => {
         while (findBlocker(deps, 'deploy', subject)?.activity) {
           if (remedy) cancelForRemedy(deps, remedy);
           await deps.clock.sleep(ACTIVITY_POLL_MS, signal);
         }
+        return subject.ignoresJobs ? null : waitForJobs(ctx, [stack], { signal });
       };
       const take = async (): Promise<void> => {
         for (;;) {
           const blocker = findBlocker(deps, 'deploy', subject);
           if (!blocker) break;
           if (!blocker.activity && !blocker.data['job']) throw createSupersededFault(blocker.reason);
-          const endTurn = await withoutLease(deps, stack, async () => {
-            await waitForBackup();
-            return subject.ignoresJobs ? null : waitForJobs(ctx, [stack], { signal, note });
-          });
-          endTurn?.();
+          const message = `the update waits, because ${blocker.reason}`;
+          note(message);
+          showProgress(deps, stack, message);
+          update({ isWaiting: true });
+          (await withoutLease(deps, stack, waitForOtherWork))?.();
+          update({ isWaiting: false });
         }
         endRemedyTurn(deps, stack);
         if (isStoppedByHand(deps, stack)) throw createSupersededFault('the stack was stopped during the rehearsal');
       };
+      showProgress(
+        deps,
+        stack,
+        `the update waits for its rehearsal, which has been running ${formatSince(read().sinceMs)}`,
+      );
       await work(signal, { leave: (slow) => withoutLease(deps, stack, slow), take });
       await take();
+      showProgress(deps, stack, 'reconciliation in progress');
     });
   } catch (error) {
     const { message } = asFault(error, 'CANCELLED');

@@ -41,6 +41,10 @@ export function createJobReporter(
   };
 }
 
+/** Replaces the message of a deploy that is in progress. An earlier failure stays visible in Ready. */
+export const showProgress = ({ store }: Dependencies, stack: string, message: string): void =>
+  showMessage(store, stack, message, ({ reason }) => reason === 'Progressing');
+
 function showMessage(
   store: Dependencies['store'],
   stack: string,

@@ -12,9 +12,11 @@ import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { listCurrentLeases } from '../../state/lease-scope.ts';
+import { listBackupStops } from '../guards/backup-stops.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { isSuspended } from '../hooks/supersede.ts';
+import { isHalfDeployed } from '../jobs/run-job.ts';
 import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -23,6 +25,9 @@ import { isStoppedByHand } from './rehearsal-turn.ts';
 
 /** Most steps end sooner, and so cost no further engine call. */
 const INTERVAL_MS = 2_000;
+
+/** These steps can take hours and replace no container, so even the services that the commit changes are healed. */
+const SAFEGUARD_STEPS: ReadonlySet<string> = new Set(['rehearse', 'back-up']);
 
 export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> {
   if (!run.getNewest) return step;
@@ -52,6 +57,13 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
       if (ended.aborted) return;
       const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
+      if (SAFEGUARD_STEPS.has(step) && hasServerDown(run, sampled) && !isHalfDeployed(run.deps, name)) {
+        const heal = await planDeployedHeal(run, latest, step);
+        if (heal && !ended.aborted) {
+          await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
+          continue;
+        }
+      }
       if (planHeal(run, sampled, converging) === null) continue;
       // A sample has the networks and images of the step's start, which is not enough to act on.
       const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
@@ -61,6 +73,30 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       if (!ended.aborted)
         ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
+}
+
+function hasServerDown({ deps }: DeployRun, { name, applied, index }: EvaluatedStack): boolean {
+  if (!applied) return false;
+  const stopped = listBackupStops(deps, name);
+  const running = listProjectContainers(index, applied.project).filter(({ state }) => state === 'running');
+  return applied.desired.services.some(
+    ({ name, replicas }) =>
+      applied.roles[name] === 'running' &&
+      !stopped.has(name) &&
+      running.filter(({ service }) => service === name).length < replicas,
+  );
+}
+
+/** Plans the heal of the version that still runs. Swarm restarts its tasks by itself. */
+async function planDeployedHeal(run: DeployRun, latest: EvaluatedStack, step: string): Promise<EvaluatedStack | null> {
+  const { name, stack, applied } = latest;
+  if (!applied || applied.desired.swarm) return null;
+  const { observer, revisions } = run.ctx.forStack(stack);
+  const deployed = await revisions.evaluateApplied(name, await observer.observeStacks([applied.desired]));
+  // The backup comes after the new files are written, which the old version of a service must not start with.
+  const mounting = step === 'back-up' ? applied.desired.services.filter(({ mounts }) => mounts.length > 0) : [];
+  const excluded = mounting.map((service) => service.name);
+  return deployed && stack.drift === 'heal' ? planHeal(run, { ...deployed, attempt: null }, excluded) : null;
 }
 
 /** A deploy frees its lease while it rehearses, so a heal during that step must take it. */
@@ -83,7 +119,9 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   if (!applied || diff.changes.length === 0 || stack.drift !== 'heal') return null;
   const ctx = run.ctx.forStack(stack);
   const nowMs = ctx.deps.clock.nowMs();
-  if (isSuspended(ctx, stack) || isStoppedByHand(ctx.deps, name) || listQuiescedStacks(ctx).includes(name)) return null;
+  if (isSuspended(ctx, stack) || isStoppedByHand(ctx.deps, name)) return null;
+  // A running backup says which services it has stopped, and the plan leaves those alone.
+  if (listQuiescedStacks(ctx).includes(name) && listBackupStops(ctx.deps, name).size === 0) return null;
   if (nextHealMs(readHealTimes(ctx.deps, name), nowMs) > nowMs) return null;
   const changed = desired.services.filter(
     (service) =>

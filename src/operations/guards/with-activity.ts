@@ -22,7 +22,7 @@ export interface RunningActivity {
   /** Aborts when the caller's signal does, when the activity is cancelled, and when its lease is lost. */
   readonly signal: AbortSignal;
   read(): ActivityRecord;
-  update(change: Partial<Pick<ActivityRecord, 'isInTheWay' | 'isStoring' | 'run' | 'stopped'>>): void;
+  update(change: Partial<Pick<ActivityRecord, 'isInTheWay' | 'isStoring' | 'isWaiting' | 'run' | 'stopped'>>): void;
 }
 
 /** The first reason stays, except that an operator overrules a remedy, after which the work would be repeated. */

@@ -26,7 +26,7 @@ export function renewRequestTurn(deps: Dependencies, stack: string, sinceMs: num
 }
 
 export const isDeployWaiting = ({ store }: Dependencies, stack: string): boolean =>
-  store.conditions(stack).some(({ reason }) => reason === 'WaitingForJob');
+  store.conditions(stack).some(({ reason }) => reason === 'WaitingForJob' || reason === 'WaitingForBackup');
 
 /**
  * Whether the job's slot must wait for other work. It need not while that work waits for a longer job anyway, which is

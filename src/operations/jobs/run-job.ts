@@ -185,7 +185,6 @@ async function followJob(
   const supervise = async (): Promise<void> => {
     for (;;) {
       await clock.sleep(CHECK_MS, ended.signal, true);
-      if (state.stack.jobStops.get(id) === run.id) cancelled.abort(new Error('a newer commit changes the job'));
       const cancellation = findCancellation(deps, { id, instance: run.id });
       if (cancellation) cancelled.abort(toCancelledFault(cancellation));
       saveLog();
@@ -232,5 +231,6 @@ function recordResult(deps: Dependencies, running: RunningJob, result: JobResult
     ...(hasFailed && { failing: { sinceMs: failing?.sinceMs ?? last.endedAtMs, message } }),
     ...(outcome === 'succeeded' && { failing: undefined, succeededAtMs: last.endedAtMs }),
   });
+  if (state.activity.cancellations.get(getId(running))) state.activity.cancellations.delete(getId(running));
   return last;
 }

@@ -1,10 +1,13 @@
 // How other work gets its turn among a stack's jobs: it overtakes them, stops them, or waits and goes before the next slot.
+
 import { isActionFixed } from '../../core/diff/job-fixes.ts';
 import { renderHooks, withJobsAsTest } from '../../core/render/hooks.ts';
+import { formatSince } from '../../core/status/activity.ts';
 import { toJobId } from '../../state/records/job.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { BLOCKING_STATES, listRunningJobs } from '../guards/blocking-states.ts';
+import { cancelActivity } from '../guards/with-activity.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { endTurn, reserveTurn } from './job-turns.ts';
 import { isFollowed, resumeJob } from './run-job.ts';
@@ -32,7 +35,11 @@ export function stopCorrectedJobs(
     const kept = Object.keys(stack.jobs).filter((name) => name === action.job.name);
     const { actions } = renderHooks(withJobsAsTest(stack, kept), snapshot.fleet.stacks, 'test');
     if (isActionFixed(action, { files: scripts }, { actions, files: stack.files }))
-      deps.state.stack.jobStops.put(toJobId(stack.name, action.job.name), run.id);
+      cancelActivity(
+        deps,
+        { id: toJobId(stack.name, action.job.name), instance: run.id },
+        { by: 'remedy', message: 'a newer commit changes the job' },
+      );
   }
 }
 
@@ -54,8 +61,9 @@ export async function waitForJobs(
     for (const stack of stacks) reserveTurn(deps, stack, 'command');
     const running = listRunningJobs(deps).find(({ run }) => stacks.includes(run.stack));
     if (!running) return endTurns;
-    const { id, stack, job } = running.run;
-    if (!announced.has(id)) note?.(`waiting for job ${job} of ${stack}`);
+    const { id, stack, job, startedAtMs } = running.run;
+    if (!announced.has(id))
+      note?.(`waiting for job ${job} of ${stack}, which has been running ${formatSince(startedAtMs)}`);
     announced.add(id);
     if (isFollowed(deps, running)) await deps.clock.sleep(POLL_MS, signal);
     else await resumeJob(ctx, running, { signal: new AbortController().signal, detach: signal });

@@ -17,6 +17,8 @@ export interface ActivityRecord extends Omit<Activity, 'isEnding'> {
   readonly isInTheWay?: boolean;
   /** Set if a deploy fails when the activity is cancelled. */
   readonly isPartOfDeploy?: boolean;
+  /** Set while a deploy keeps other deploys out, but waits for other work instead of rehearsing. */
+  readonly isWaiting?: boolean;
   /** The entry in the history that stays open although the stack's lease is free. */
   readonly run?: string | undefined;
   /** The services that no heal may start. Only add to this under the stack's lease. */

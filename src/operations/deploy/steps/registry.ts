@@ -30,7 +30,7 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     watchServices(run, abortWhenSuperseded(run, rehearseUpdate(run))),
     materialize(run),
     watchServices(run, abortWhenSuperseded(run, buildImages(run))),
-    watchServices(run, backUpBeforeUpdate(run)),
+    watchServices(run, abortWhenSuperseded(run, backUpBeforeUpdate(run))),
     checkDatabases(run),
     watchServices(run, createHooksStep(run, 'before')),
     watchServices(run, converge(run, convergeMs)),
