@@ -84,6 +84,14 @@ groups:
         annotations:
           summary: The backup of {{ $labels.stack }} is failing or overdue
 
+      # Failing and overdue backups and failed drills have alerts of their own.
+      - alert: WindlassDataUnprotected
+        expr: max without (state) (windlass_protection_state{state!~"ok|off|no-data|failing|overdue|drill-failed"})
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The data of {{ $labels.stack }} is not fully protected; run windlass doctor
+
       - alert: WindlassJobFailing
         expr: max without (state) (windlass_job_state{state=~"failing|overdue"})
         for: 15m

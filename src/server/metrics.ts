@@ -74,6 +74,15 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     'Services with a new image that is not deployed.',
     ({ availableUpdates }) => [[availableUpdates || null]],
   ),
+  protection_state: defineStackGauge(
+    "The most serious warning about the stack's data, or why there is none. The value is always 1.",
+    ({ protection }) => (protection ? [[1, { state: protection.state }]] : []),
+    ['state'],
+  ),
+  protection_warnings: defineStackGauge(
+    "The number of warnings about the backups of the stack's data.",
+    ({ protection }) => [[protection?.warnings.length ?? null]],
+  ),
   backup_state: defineStackGauge(
     "The current state of the stack's backups. The value is always 1.",
     ({ backup }) => (backup ? [[1, { state: backup.state }]] : []),

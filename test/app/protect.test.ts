@@ -104,7 +104,7 @@ it('covers the data, leaves out the rest, and then changes nothing', async () =>
   expect(await protect()).toMatchObject({ changes: [], actions: first.actions });
   const [coverage] = await world.sim.run(openApp().backups.coverage({}, call));
   expect(new Set(coverage?.mounts.map(({ status }) => status))).toEqual(new Set(['captured', 'excluded']));
-  expect((await checkBackups(world.ctx)).filter(({ warning }) => warning)).toEqual([]);
+  expect(await checkBackups(world.ctx)).toMatchObject([{ says: expect.stringContaining('first scheduled backup') }]);
 });
 
 it('allows no system folder and none of its own, even if git asks for them', async () => {

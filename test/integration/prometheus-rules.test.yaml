@@ -54,3 +54,15 @@ tests:
         exp_alerts:
           - exp_labels: { stack: db, severity: critical }
             exp_annotations: { summary: The backup of db is failing or overdue }
+
+  - name: data without an archive alerts, unless its stack has opted out
+    interval: 1m
+    input_series:
+      - { series: 'windlass_protection_state{stack="db",state="never"}', values: "1x70" }
+      - { series: 'windlass_protection_state{stack="cache",state="off"}', values: "1x70" }
+    alert_rule_test:
+      - eval_time: 61m
+        alertname: WindlassDataUnprotected
+        exp_alerts:
+          - exp_labels: { stack: db, severity: warning }
+            exp_annotations: { summary: The data of db is not fully protected; run windlass doctor }

@@ -3,6 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { getProtection, type Protection } from '../../operations/protection/protection.ts';
 import { getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -24,6 +25,8 @@ export interface StackTimeline {
   readonly stack: string;
   /** False if only archives of the stack are left. */
   readonly isDeployed: boolean;
+  /** Null if the stack is not deployed, or if another one has replaced it. */
+  readonly protection: Protection | null;
   readonly status: BackupStatus | null;
   readonly lastDrill: LastDrill | null;
   /** A cron expression. */
@@ -71,6 +74,7 @@ export async function listTimelines(
   const stacks = [...names].sort().map((stack) => ({
     stack,
     isDeployed: deployed.has(stack),
+    protection: getProtection(ctx.deps, stack),
     status: getBackupStatus(ctx, stack),
     lastDrill: state.stack.lastDrills.get(stack),
     ...describeDrills(ctx, stack),

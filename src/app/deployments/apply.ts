@@ -3,6 +3,7 @@
 import type { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import type { ConfirmedCall, Detailed } from '../call.ts';
 import { acceptWithoutDeploy, applyPlan } from './apply-plan.ts';
@@ -70,9 +71,11 @@ export async function apply(
   const leftOut = listSkippedStacks(view);
   if (!hasWork(view)) {
     await acceptWithoutDeploy(ctx, view);
+    await recordCurrentNeeds(ctx);
     return { result: { runs: [], removed: [], failures: {}, leftOut }, details: { view, summary: null } };
   }
   const execution = await applyPlan(ctx, view, { ...call, ...options });
+  await recordCurrentNeeds(ctx);
   const { outcome, removed, kept, failures } = execution;
   return {
     result: {

@@ -3,6 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
 import type { Call, ConfirmedCall, Detailed } from '../call.ts';
 import { listRequests } from '../requests/list.ts';
 import { checkTip, fetchFleet } from '../source.ts';
@@ -99,6 +100,7 @@ async function reconcileLocally(
   if (view.rejection) throw view.rejection;
   updateBlockedStatuses(ctx, view);
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, prune: false });
+  await recordCurrentNeeds(ctx);
   return {
     result: { by: 'this process', revision: view.snapshot.revision.commit, runs: outcome?.runs ?? [] },
     details: { view, failures, readyRequests: await listReadyRequests(ctx) },

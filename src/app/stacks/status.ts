@@ -12,6 +12,7 @@ import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
 import { type JobStatus, listJobStatuses } from '../../operations/jobs/job-schedule.ts';
+import { getProtection, hasWritableMounts, type Protection } from '../../operations/protection/protection.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { toDrillLease } from '../../operations/restore/drill/drill-lease.ts';
@@ -31,6 +32,8 @@ export interface StackSummary {
   readonly images?: readonly DeployedImage[];
   /** Set while an unfinished deploy has replaced containers, so that not all of them run the deployed version. */
   readonly isPartlyReplaced?: true;
+  /** Whether the stack's data could be restored. Absent if the stack is not deployed, or another one has replaced it. */
+  readonly protection?: Protection;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
   /** The deployed jobs with `manual` or `schedule`, and any other that is running. Absent if there are none. */
@@ -109,15 +112,14 @@ function describeVersion(
   };
 }
 
-function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary, 'backup' | 'hasData'> {
+function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary, 'protection' | 'backup' | 'hasData'> {
+  const protection = getProtection(ctx.deps, name);
   const backup = getBackupStatus(ctx, name);
-  if (backup) return { backup };
   const applied = ctx.deps.store.applied(name);
-  if (!applied) return {};
-  const uses = ctx.deps.state.stack.storage.get(name)?.uses;
-  // A stack that an older version deployed has no record until it is reconciled.
-  if (!uses) return { hasData: applied.desired.services.some(({ volumes }) => volumes.length > 0) };
-  return { hasData: uses.some(({ isWritable }) => isWritable) };
+  return {
+    ...(protection && { protection }),
+    ...(backup ? { backup } : applied && { hasData: hasWritableMounts(ctx.deps, applied) }),
+  };
 }
 
 /**

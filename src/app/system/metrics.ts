@@ -8,6 +8,7 @@ import { isRejectionReason } from '../../core/status/rejection.ts';
 import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listReceiverStatuses } from '../../operations/notify/receiver-status.ts';
+import type { Protection } from '../../operations/protection/protection.ts';
 import { listStacks } from '../stacks/status.ts';
 import { runningControllers } from './running-controller.ts';
 
@@ -19,6 +20,7 @@ export interface StackMetrics {
   readonly isHeld: boolean;
   readonly availableUpdates: number;
   readonly backup: { readonly state: BackupStatus['state']; readonly ageMs: number | null } | null;
+  readonly protection: Protection | null;
   /** `ageMs` is that of the last run that succeeded. */
   readonly jobs: readonly { readonly name: string; readonly state: string; readonly ageMs: number | null }[];
   /** `ageMs` is that of the last drill that passed. */
@@ -47,7 +49,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
     isCommitRefused: store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason)),
     stacks: listStacks(ctx)
       .filter(({ name }) => !isPseudoStack(name))
-      .map(({ name, node, conditions, holds, backup, availableUpdates, jobs = [] }) => {
+      .map(({ name, node, conditions, holds, backup, protection = null, availableUpdates, jobs = [] }) => {
         const drill = lastDrills.get(name);
         return {
           stack: name,
@@ -56,6 +58,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
           isHeld: holds.some(({ service }) => service === ''),
           availableUpdates: availableUpdates?.length ?? 0,
           backup: backup ? { state: backup.state, ageMs: getAgeMs(backup.last) } : null,
+          protection,
           jobs: jobs.map(({ name, state, succeededAtMs: atMs }) => ({
             name,
             state,

@@ -8,6 +8,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { findCondition } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
+import { groupWarnings } from '../../core/status/group-warnings.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
@@ -42,7 +43,7 @@ export function formatStatuses(
       findCondition(status.conditions, 'Healthy')?.status ?? '-',
       findCondition(status.conditions, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
-      ...(hasBackups ? [status.backup?.state ?? (status.hasData ? 'never' : '-')] : []),
+      ...(hasBackups ? [formatProtectionState(status)] : []),
       [describeOutage(status), ready?.message].filter(Boolean).join('; '),
     ];
   });
@@ -70,7 +71,19 @@ export function formatStatuses(
       (line) => `${status.name}: ${line}`,
     ),
   );
+  notes.push(...formatProtectionWarnings(io, statuses, nowMs));
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
+}
+
+function formatProtectionState({ protection, backup }: StackSummary): string {
+  return protection && protection.state !== 'no-data' ? protection.state : (backup?.state ?? '-');
+}
+
+function formatProtectionWarnings(io: Painter, statuses: readonly StackSummary[], nowMs: number): string[] {
+  const warnings = statuses.flatMap(
+    ({ name, protection }) => protection?.warnings.map((warning) => ({ stack: name, ...warning })) ?? [],
+  );
+  return groupWarnings(warnings, nowMs).map(({ text, help }) => io.paint('yellow', oneLine(`${text}; ${help}`)));
 }
 
 function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 'name' | 'leftBehind'>): string[] {
@@ -123,6 +136,9 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
+  if (status.protection?.state === 'off') rows.push(['backups', 'off (`backup.schedule: never`)']);
+  for (const { message, help } of status.protection?.warnings ?? [])
+    rows.push(['warning', io.paint('yellow', oneLine(`${message}; ${help}`))]);
   for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
   if (status.lastRehearsal) {
     const { revision, outcome, step, atMs } = status.lastRehearsal;

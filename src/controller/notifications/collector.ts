@@ -7,6 +7,8 @@ import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { createNotification } from '../../operations/notify/create-notification.ts';
 import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
+import { getProtection, type Protection } from '../../operations/protection/protection.ts';
+import { recordBackupNeeds } from '../../operations/protection/record-needs.ts';
 import type { State } from '../../state/state.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import type { Nodes } from '../nodes.ts';
@@ -17,6 +19,7 @@ import { observeBackups, observeReplicas, observeSelfBackups } from './observe-b
 import { observeDisks } from './observe-disks.ts';
 import { observeFleet } from './observe-fleet.ts';
 import { observeJobs } from './observe-jobs.ts';
+import { observeProtection, observeReplicaLag } from './observe-protection.ts';
 import { RequestObserver } from './observe-requests.ts';
 import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
 
@@ -49,6 +52,9 @@ export class Collector {
   readonly #watchedSinceMs: number;
   #cursor: number;
   #backupTurns: string[] = [];
+  /** What the stacks' turns have found so far. */
+  readonly #protections = new Map<string, Protection | null>();
+  #hasSummarized: boolean;
 
   constructor(scope: ControllerScope, channels: readonly Channel[], options: CollectorOptions) {
     const { state, clock } = scope.deps;
@@ -58,6 +64,7 @@ export class Collector {
     moveHealthProblems(state);
     this.#problems = new Map(state.notify.problems.entries());
     this.#cursor = state.notify.cursor.get()?.seq ?? 0;
+    this.#hasSummarized = state.notify.cursor.get()?.hasSummarized === true;
     this.#watchedSinceMs = options.isSinglePass ? 0 : clock.nowMs();
   }
 
@@ -67,7 +74,7 @@ export class Collector {
     const nowMs = deps.clock.nowMs();
     deps.state.flushNotify();
     const events = deps.store.events({ afterSeq: this.#cursor, limit: MAX_EVENTS });
-    const { findings, notices, finishedRequests } = this.#observe(
+    const { findings, notices, finishedRequests, isSummary } = this.#observe(
       events.filter(({ atMs }) => nowMs - atMs < MAX_AGE_MS),
     );
     const { changed, dispatches } = trackProblems({
@@ -78,14 +85,15 @@ export class Collector {
       nowMs,
       watchedSinceMs: this.#watchedSinceMs,
     });
-    if (events.length + changed.size + dispatches.length + finishedRequests.length === 0) return;
+    if (events.length + changed.size + dispatches.length + finishedRequests.length === 0 && !isSummary) return;
     const messages = (await addCauses(this.#scope, dispatches)).map(({ draft, to, ...problem }) => ({
       to,
       entry: { ...problem, notification: createNotification(deps, draft) },
     }));
     const seq = events.at(-1)?.seq ?? this.#cursor;
+    const hasSummarized = this.#hasSummarized || isSummary;
     const overflows = deps.state.updateNotify((scope) => {
-      scope.cursor.put({ seq });
+      scope.cursor.put({ seq, ...(hasSummarized && { hasSummarized }) });
       for (const id of finishedRequests) scope.finishedRequests.put(id, true);
       for (const [key, problem] of changed)
         if (problem) scope.problems.put(key, problem);
@@ -97,6 +105,7 @@ export class Collector {
     });
     const missed = (events[0]?.seq ?? 0) - this.#cursor - 1;
     this.#cursor = seq;
+    this.#hasSummarized = hasSummarized;
     for (const [key, problem] of changed)
       if (problem) this.#problems.set(key, problem);
       else this.#problems.delete(key);
@@ -116,7 +125,7 @@ export class Collector {
     this.#observePart('stacks', findings, () => observeStacks(observation));
     this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
-    this.#observePart('backups', findings, () => observeBackups(observation, this.#selectBackupStacks(events)));
+    const isSummary = this.#observePart('backups', findings, () => this.#observeBackups(observation)) ?? false;
     this.#observePart('jobs', findings, () => observeJobs(observation));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
     this.#observePart('stores', findings, () => observeSelfBackups(observation));
@@ -124,7 +133,7 @@ export class Collector {
     observeRemovals(observation);
     // A single pass cannot wait, and the next one may be a day away.
     if (isSinglePass) for (const [key, finding] of findings) findings.set(key, { ...finding, delayMs: 0 });
-    return { findings, notices: observation.notices, finishedRequests };
+    return { findings, notices: observation.notices, finishedRequests, isSummary };
   }
 
   /** A part that cannot be read is a problem itself. Its open problems stay open, and the other parts are reported. */
@@ -145,13 +154,32 @@ export class Collector {
     }
   }
 
-  #selectBackupStacks(events: readonly StackEvent[]): ReadonlySet<string> {
+  /** Returns whether this round has the summary. It waits for a commit, which says what each stack needs. */
+  #observeBackups(observation: Observation): boolean {
+    const { deps, revision } = this.#scope;
+    const declared = revision.snapshot?.fleet.stacks;
+    const isSummary = !this.#hasSummarized && declared !== undefined;
+    const stacks = this.#selectBackupStacks(observation.events, isSummary || this.#options.isSinglePass);
+    const protections = new Map<string, Protection | null>();
+    for (const name of stacks) {
+      const stack = declared?.get(name);
+      if (stack && (isSummary || !deps.state.stack.backupNeeds.get(name))) recordBackupNeeds(deps, stack);
+      protections.set(name, getProtection(deps, name));
+    }
+    observeBackups(observation, protections);
+    if (this.#hasSummarized || isSummary) observeProtection(observation, protections, isSummary);
+    for (const [name, protection] of protections) this.#protections.set(name, protection);
+    if (this.#backupTurns.length === 0) {
+      observeReplicaLag(observation, this.#protections);
+      this.#protections.clear();
+    }
+    return isSummary;
+  }
+
+  #selectBackupStacks(events: readonly StackEvent[], takesAll: boolean): ReadonlySet<string> {
     const { store } = this.#scope.deps;
-    if (this.#backupTurns.length === 0) this.#backupTurns = store.allApplied().map(({ stack }) => stack);
-    const turns = this.#backupTurns.splice(
-      0,
-      this.#options.isSinglePass ? Number.POSITIVE_INFINITY : BACKUPS_PER_ROUND,
-    );
+    if (takesAll || this.#backupTurns.length === 0) this.#backupTurns = store.allApplied().map(({ stack }) => stack);
+    const turns = this.#backupTurns.splice(0, takesAll ? Number.POSITIVE_INFINITY : BACKUPS_PER_ROUND);
     const named = events.filter(({ reason }) => BACKUP_EVENTS.has(reason)).map(({ stack }) => stack);
     // The records of backups outlive their stack.
     return new Set([...turns, ...named].filter((stack) => !isPseudoStack(stack) && store.applied(stack) !== null));

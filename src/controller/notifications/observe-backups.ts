@@ -3,8 +3,10 @@ import { clear, type Finding, failing, listSubjects, toProblemKey } from '../../
 import { describeStack } from '../../core/notify/stack-findings.ts';
 import { getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import type { Protection, WarningKind } from '../../operations/protection/protection.ts';
 import { describeStore } from '../../operations/self-backup/backup-store.ts';
 import { isLocked } from '../../state/leases.ts';
+import type { LastDrill } from '../../state/records/drill.ts';
 import type { Observation } from './observation.ts';
 
 /** After a downtime, the controller gets this long to start the backups that it missed. */
@@ -12,28 +14,33 @@ const OVERDUE_DELAY_MS = 60_000;
 /** The controller contacts its stores every minute, so it also meets each short outage. */
 const SELF_BACKUP_DELAY_MS = 5 * 60_000;
 
-export function observeBackups({ scope, findings }: Observation, stacks: Iterable<string>): void {
-  for (const stack of stacks) {
-    const backup = findBackupFinding(scope.ctx, stack);
+export function observeBackups(
+  { scope, findings }: Observation,
+  protections: ReadonlyMap<string, Protection | null>,
+): void {
+  for (const [stack, protection] of protections) {
+    const kinds = protection?.warnings.map(({ kind }) => kind) ?? [];
+    const backup = findBackupFinding(scope.ctx, stack, kinds);
     if (backup) findings.set(toProblemKey('backup', stack), backup);
     const drill = scope.deps.state.stack.lastDrills.get(stack);
-    if (!drill) continue;
-    const content = { topic: 'drill', message: drill.message };
-    findings.set(
-      toProblemKey('drill', stack),
-      drill.outcome === 'failed'
-        ? failing({
-            ...describeStack(stack, 'restore drill failed'),
-            ...content,
-            level: 'error',
-            reason: 'DrillFailed',
-          })
-        : clear({ ...describeStack(stack, 'restore drill passed'), ...content, reason: 'Drilled' }),
-    );
+    if (drill) findings.set(toProblemKey('drill', stack), describeDrill(stack, drill, kinds));
   }
 }
 
-function findBackupFinding(ctx: OperationContext, stack: string): Finding | null {
+function describeDrill(stack: string, { outcome, message }: LastDrill, kinds: readonly WarningKind[]): Finding {
+  const describe = (summary: string, reason: string) => ({
+    ...describeStack(stack, summary),
+    topic: 'drill',
+    reason,
+    message,
+  });
+  if (kinds.includes('drill-failed'))
+    return failing({ ...describe('restore drill failed', 'DrillFailed'), level: 'error' });
+  if (outcome === 'failed') return clear(describe('no restore drill is needed', 'ScheduleChanged'));
+  return clear(describe(outcome === 'verified' ? 'restore drill passed' : 'restore drill no longer fails', 'Drilled'));
+}
+
+function findBackupFinding(ctx: OperationContext, stack: string, kinds: readonly WarningKind[]): Finding | null {
   const status = getBackupStatus(ctx, stack);
   const describe = (summary: string, reason: string, message: string) => ({
     ...describeStack(stack, summary),
@@ -41,11 +48,11 @@ function findBackupFinding(ctx: OperationContext, stack: string): Finding | null
     reason,
     message,
   });
-  if (status?.failing) {
+  if (status?.failing && kinds.includes('failing')) {
     const content = describe('backup failed', 'BackupFailed', status.failing.message);
     return { ...failing({ ...content, level: 'error' }), stage: 'failed' };
   }
-  if (status?.overdueSinceMs) {
+  if (status?.overdueSinceMs && kinds.includes('overdue')) {
     const message = `the backup of ${new Date(status.overdueSinceMs).toISOString()} has not run`;
     const content = describe('backup overdue', 'BackupOverdue', message);
     return { ...failing({ ...content, level: 'error' }, OVERDUE_DELAY_MS), stage: 'overdue' };

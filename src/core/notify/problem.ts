@@ -18,6 +18,8 @@ export interface Problem {
   readonly stages?: readonly string[];
   /** A stage that waits for its delay. */
   readonly nextStage?: { readonly name: string; readonly sinceMs: number };
+  /** A summary has named the problem, so neither it nor its end gets a message of its own. */
+  readonly isSummarized?: true;
 }
 
 export interface Failing {
@@ -29,6 +31,8 @@ export interface Failing {
   readonly affected?: readonly string[];
   /** Set if the problem has stages that need different actions of the operator. */
   readonly stage?: string;
+  /** A notice of this round names the problem, which takes the place of its announcement. */
+  readonly isSummarized?: boolean;
 }
 
 export interface Clear {
@@ -46,6 +50,8 @@ export interface Notice {
   readonly content: Content;
   /** The keys of problems whose recovery says the same. Their receivers do not get the notice. */
   readonly coveredBy: readonly string[];
+  /** The stacks that a summary names, for the receivers' `stacks` filters. */
+  readonly affected?: readonly string[];
 }
 
 export type ProblemKind =
@@ -57,7 +63,9 @@ export type ProblemKind =
   | 'backup'
   | 'drill'
   | 'job'
+  | 'protection'
   | 'replica'
+  | 'replica-lag'
   | 'self-backup'
   | 'node'
   | 'disk'

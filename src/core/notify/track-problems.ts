@@ -38,9 +38,9 @@ interface Step {
 export function trackProblems(input: TrackingInput): Tracking {
   const { problems, findings, notices, recipients } = input;
   const changed = new Map<string, Problem | null>();
-  const dispatches = notices.map(({ content, coveredBy }): Dispatch => {
+  const dispatches = notices.map(({ content, coveredBy, affected }): Dispatch => {
     const covered = coveredBy.flatMap((key) => problems.get(key)?.notified ?? []);
-    return { draft: { ...content, status: 'notice' }, to: selectRecipients(recipients, covered, content) };
+    return { draft: { ...content, status: 'notice' }, to: selectRecipients(recipients, covered, content, affected) };
   });
   for (const [key, finding] of findings) {
     const before = problems.get(key) ?? null;
@@ -60,6 +60,8 @@ function trackFailing(before: Problem | null, finding: Failing, input: TrackingI
     const { clearSinceMs: _, ...persisting } = problem;
     problem = persisting;
   }
+  if (problem.isSummarized) return { problem };
+  if (finding.isSummarized && !problem.notified) return { problem: { ...problem, isSummarized: true } };
   if (stage !== undefined && !problem.stages?.includes(stage)) return trackStage(problem, stage, finding, input);
   if (problem.nextStage) {
     const { nextStage: _, ...unchanged } = problem;

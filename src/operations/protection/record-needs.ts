@@ -5,8 +5,10 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findBackupNeeds } from '../backup/backup-needs.ts';
 import { getDeclaredSchedule, recordBackupSchedule } from '../backup/backup-schedule.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { recordDrillSchedule } from '../restore/drill/drill-schedule.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
 
 /** Call this when a commit is accepted and after a deploy. It writes only what has changed. */
 export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void {
@@ -18,4 +20,10 @@ export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void 
   // Whether a first deploy that failed has left anything to back up is a question for its node.
   if (deps.store.applied(stack.name)) recordBackupSchedule(deps, stack.name, getDeclaredSchedule(deps, stack));
   recordDrillSchedule(deps, stack);
+}
+
+/** For a command that accepts a commit or deploys, since no controller may be running. */
+export async function recordCurrentNeeds(ctx: OperationContext): Promise<void> {
+  const snapshot = await readCurrentFleet(ctx);
+  for (const stack of snapshot?.fleet.stacks.values() ?? []) recordBackupNeeds(ctx.deps, stack);
 }

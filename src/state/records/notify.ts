@@ -5,6 +5,8 @@ import type { Notification } from '../../core/notify/notification.ts';
 export interface NotifyCursor {
   /** The last event that was examined. */
   readonly seq: number;
+  /** The warnings about backups that existed at first have been sent as one summary. */
+  readonly hasSummarized?: true;
 }
 
 export interface OutboxEntry {

@@ -332,6 +332,27 @@ describe('backups and requests', () => {
     expect(all.take()).toEqual(['resolved ControllerBackedUp']);
   });
 
+  it('sums up the data without backups after an upgrade, and then reports each new stack until it opts out', async () => {
+    const withData = 'services: { db: { image: windlass-test/web:1, volumes: ["data:/data"] } }\nvolumes: { data: {} }';
+    const takeAlerts = () => all.take().filter((message) => !message.startsWith('notice Deployed'));
+    const { notify } = fleet.sim.deps.state;
+    fleet.push({ ...declare('shop', '', withData), ...declare('blog', '', withData), ...declare('proxy', '') });
+    fleet.receivers = [];
+    await fleet.runOnce();
+    // The last release stored only this.
+    notify.cursor.put({ seq: 0 });
+    fleet.receivers = [all];
+    await fleet.runOnce();
+    expect(takeAlerts()).toEqual(['notice Unprotected']);
+    expect(all.delivered.find(({ reason }) => reason === 'Unprotected')?.message).toContain('blog, shop: ');
+    fleet.push(declare('wiki', '', withData));
+    await fleet.runOnce();
+    expect(takeAlerts()).toEqual(['firing NoBackups wiki']);
+    for (const name of ['wiki', 'shop']) fleet.push(declare(name, 'backup: { schedule: never }', withData));
+    await fleet.runOnce();
+    expect(takeAlerts()).toEqual(['resolved NoBackupsNeeded wiki']);
+  });
+
   it('reports an overdue backup', async () => {
     await deploy(declare('shop', 'backup:\n  schedule: "0 0 1 6 *"'));
     const { stack } = fleet.sim.deps.state;

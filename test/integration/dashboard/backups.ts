@@ -17,7 +17,7 @@ export function describeBackups(ui: Dashboard): void {
       const names = await findPanel(page, 'Stacks').getByRole('link').allTextContents();
       const expected = [billing, wiki, db, proxy];
       expect(names.filter((name) => expected.includes(name))).toEqual(expected);
-      expect(await findRow(page, billing).textContent()).toContain('Failing');
+      expect(await findRow(page, billing).textContent()).toContain('Never backed up');
       expect(await findRow(page, wiki).textContent()).toContain('Partial');
       await findRow(page, db).getByRole('img', { name: 'Backup; Drill passed; Backup', exact: true }).waitFor();
       const gaps = await findPanel(page, 'Data in no backup').getByRole('listitem').allTextContents();
@@ -88,6 +88,7 @@ export function describeBackups(ui: Dashboard): void {
         expect.stringContaining('the store does not answer'),
         expect.stringContaining('The last backup failed'),
         expect.stringContaining('overdue'),
+        expect.stringContaining('Never backed up'),
       ]);
       await ui.checkLayout(page, 'backups-problems');
     });

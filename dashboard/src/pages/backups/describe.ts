@@ -1,25 +1,9 @@
 // Turns a stack's backups into labels, tones and one ordered list of entries.
-import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
 import type { ArchiveSummary } from '../../../../src/app/backups/list.ts';
 import type { BackupRun, StackTimeline } from '../../../../src/app/backups/timeline.ts';
 import { formatSize } from '../../../../src/core/size.ts';
+import type { Rating } from '../../status/protection.ts';
 import type { Appearance } from '../../status/stack-status.ts';
-
-/** In the order of the page: problems first. */
-export const PROTECTION = {
-  failing: { label: 'Failing', tone: 'bad' },
-  damaged: { label: 'Archive damaged', tone: 'bad' },
-  overdue: { label: 'Overdue', tone: 'bad' },
-  drillFailed: { label: 'Drill failed', tone: 'bad' },
-  partial: { label: 'Partial', tone: 'warn' },
-  missing: { label: 'Never backed up', tone: 'warn' },
-  pending: { label: 'Not due yet', tone: 'neutral' },
-  unknown: { label: 'Unknown', tone: 'neutral' },
-  ok: { label: 'Backed up', tone: 'good' },
-  removed: { label: 'Not deployed', tone: 'neutral' },
-  stateless: { label: 'No data', tone: 'neutral' },
-} as const satisfies Record<string, Appearance>;
-export type Protection = keyof typeof PROTECTION;
 
 /** The stored status covers scheduled backups only, so a failed manual one is taken from the history. */
 export function findFailure({ status, runs, archives }: StackTimeline): string | null {
@@ -31,24 +15,13 @@ export function findFailure({ status, runs, archives }: StackTimeline): string |
 
 const getCreationMs = (archive: ArchiveSummary): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
 
-/** `coverage` is undefined while it loads. Without `hasArchiveList`, the store could not be read. */
-export function rateProtection(
-  timeline: StackTimeline,
-  coverage: StackCoverage | undefined,
-  hasArchiveList: boolean,
-): Protection {
-  const { isDeployed, status, lastDrill, archives } = timeline;
-  if (!isDeployed) return 'removed';
-  if (findFailure(timeline) !== null) return 'failing';
-  const latest = archives.find(({ id }) => id === status?.last?.archive) ?? archives[0];
-  if (latest && (latest.kind === 'damaged' || latest.damagedAtMs !== null)) return 'damaged';
-  if (status?.state === 'overdue') return 'overdue';
-  if (lastDrill?.outcome === 'failed') return 'drillFailed';
-  const hasUncoveredMount = coverage?.mounts.some((mount) => mount.status === 'uncovered');
-  if (latest) return latest.partial || hasUncoveredMount ? 'partial' : 'ok';
-  if (status?.state === 'pending') return 'pending';
-  if (!hasArchiveList || !coverage || coverage.fault) return 'unknown';
-  return coverage.mounts.some((mount) => mount.status !== 'excluded') ? 'missing' : 'stateless';
+/** The controller's answer. Only this page lists the store, so it also notices an archive that has vanished from it. */
+export function rateProtection({ protection, status, archives }: StackTimeline, hasArchiveList: boolean): Rating {
+  if (!protection) return 'not-deployed';
+  if (protection.state !== 'ok') return protection.state;
+  if (!hasArchiveList) return 'unknown';
+  const last = archives.find(({ id }) => id === status?.last?.archive);
+  return !last ? 'removed' : last.kind === 'damaged' ? 'damaged' : 'ok';
 }
 
 export interface Entry extends Appearance {

@@ -12,7 +12,8 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { useQueryParams } from '../../frame/location.ts';
-import { describeArchive, findFailure, listEntries, PROTECTION, type Protection, rateProtection } from './describe.ts';
+import { PROTECTION, type Rating } from '../../status/protection.ts';
+import { describeArchive, findFailure, listEntries, rateProtection } from './describe.ts';
 import { EntryList, EntryStrip } from './entries.tsx';
 import { timelineHref } from './links.ts';
 import { MountList } from './mounts.tsx';
@@ -20,11 +21,11 @@ import { Replicas } from './replicas.tsx';
 import { LastDrill, StoreProblem, TIMELINE_POLL_MS } from './stack-backups.tsx';
 
 const PAGE_SIZE = 50;
-const ORDER = Object.keys(PROTECTION) as readonly Protection[];
+const ORDER = Object.keys(PROTECTION) as readonly Rating[];
 
 interface RatedStack {
   readonly timeline: StackTimeline;
-  readonly protection: Protection;
+  readonly protection: Rating;
 }
 
 export function FleetBackups() {
@@ -33,7 +34,10 @@ export function FleetBackups() {
   const coverage = useApi<readonly StackCoverage[]>('backups/coverage');
   // Listing the archive store for every event of a rollout would be costly, so only changed backups cause a reload.
   const stacks = useStacks().data;
-  const backupStates = useMemo(() => stacks && JSON.stringify(stacks.map(({ backup }) => backup)), [stacks]);
+  const backupStates = useMemo(
+    () => stacks && JSON.stringify(stacks.map(({ backup, protection }) => [backup, protection])),
+    [stacks],
+  );
   useDidUpdate(() => void timelines.refetch({ cancelRefetch: false }), [backupStates]);
   return (
     <Page title="Backups" description="Archives, failed backups and restore drills of every stack.">
@@ -41,7 +45,7 @@ export function FleetBackups() {
         {(data) => (
           <>
             <StoreProblem fault={data.fault} />
-            <StackTable stacks={rateStacks(data, coverage.data ?? [])} />
+            <StackTable stacks={rateStacks(data)} />
             <div className="backup-columns">
               <Panel title="Data in no backup">
                 <QueryView query={coverage}>{(all) => <Gaps coverage={all} timelines={data} />}</QueryView>
@@ -62,12 +66,11 @@ export function FleetBackups() {
   );
 }
 
-function rateStacks({ stacks, fault }: BackupTimelines, coverage: readonly StackCoverage[]): readonly RatedStack[] {
-  const byStack = new Map(coverage.map((entry) => [entry.stack, entry]));
+function rateStacks({ stacks, fault }: BackupTimelines): readonly RatedStack[] {
   return stacks
     .map((timeline) => ({
       timeline,
-      protection: rateProtection(timeline, byStack.get(timeline.stack), fault === null),
+      protection: rateProtection(timeline, fault === null),
     }))
     .sort((a, b) => ORDER.indexOf(a.protection) - ORDER.indexOf(b.protection));
 }
@@ -131,13 +134,13 @@ function StackRow({ timeline, protection }: RatedStack) {
   const entries = listEntries(timeline);
   const lastMs = entries.find(({ archive, atMs }) => archive && atMs)?.atMs ?? status?.last?.atMs;
   return (
-    <tr data-quiet={protection === 'stateless' || undefined}>
+    <tr data-quiet={protection === 'no-data' || undefined}>
       <th scope="row">
         <Anchor inherit fw={600} href={timelineHref(stack)}>
           {stack}
         </Anchor>
         <Text size="xs" c="dimmed" lineClamp={2}>
-          {findFailure(timeline)}
+          {findFailure(timeline) ?? timeline.protection?.warnings[0]?.message}
         </Text>
       </th>
       <td>
@@ -145,7 +148,7 @@ function StackRow({ timeline, protection }: RatedStack) {
       </td>
       <td>{entries.length > 0 && <EntryStrip entries={entries} />}</td>
       <td data-label="Last backup">
-        {lastMs ? <RelativeTime ms={lastMs} /> : protection === 'stateless' ? '–' : 'Never'}
+        {lastMs ? <RelativeTime ms={lastMs} /> : protection === 'no-data' ? '–' : 'Never'}
       </td>
       <td data-label="Next backup">{status?.nextMs ? <RelativeTime ms={status.nextMs} /> : 'No schedule'}</td>
       <td data-label="Last drill">

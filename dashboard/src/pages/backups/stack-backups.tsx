@@ -12,7 +12,8 @@ import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
-import { DRILL_RESULTS, findFailure, listEntries, PROTECTION, rateProtection } from './describe.ts';
+import { PROTECTION } from '../../status/protection.ts';
+import { DRILL_RESULTS, findFailure, listEntries, rateProtection } from './describe.ts';
 import { EntryList } from './entries.tsx';
 import { MountList } from './mounts.tsx';
 
@@ -43,7 +44,7 @@ function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pi
   const { stack, isDeployed, status, archives, archiveCount } = timeline;
   const options = { params: { stack }, live: stack, enabled: isDeployed };
   const coverage = useApi<readonly StackCoverage[]>('backups/coverage', options);
-  const { label, tone } = PROTECTION[rateProtection(timeline, coverage.data?.[0], fault === null)];
+  const { label, tone } = PROTECTION[rateProtection(timeline, fault === null)];
   const entries = listEntries(timeline);
   const failure = findFailure(timeline);
   const lacksBackup = archiveCount === 0 && fault === null;
@@ -65,6 +66,14 @@ function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pi
           It was due at <Moment ms={status.overdueSinceMs} />.
         </Banner>
       )}
+      {timeline.protection?.warnings
+        .filter(({ kind }) => kind !== 'failing' && kind !== 'overdue')
+        .map(({ kind, message, help }) => (
+          <Banner key={message} tone={PROTECTION[kind].tone === 'bad' ? 'bad' : 'warn'} title={PROTECTION[kind].label}>
+            {message}
+            <div>Help: {help}</div>
+          </Banner>
+        ))}
       <div className="backup-columns">
         <Panel title="Timeline">
           <EntryList entries={entries} />

@@ -7,6 +7,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { formatVersion } from '../../status/labels.ts';
+import { PROTECTION } from '../../status/protection.ts';
 import { HEALTH, SYNC } from '../../status/stack-status.ts';
 import type { StackRow } from './filter.ts';
 
@@ -14,7 +15,6 @@ const ROW_HEIGHT = 45;
 /** Up to this many rows are all rendered, so that the browser's own search finds them. */
 const SMALL_FLEET = 100;
 const SHOWN_IMAGES = 2;
-const BACKUP_TONES = { failing: 'bad', overdue: 'bad', pending: 'neutral', partial: 'warn', ok: 'good' } as const;
 
 export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
   const body = useRef<HTMLTableSectionElement>(null);
@@ -80,7 +80,7 @@ function Version({ stack: { revision, images = [], isPartlyReplaced } }: Pick<St
 }
 
 function Cells({ row: { stack, group, tone, label, message, health, sync, sinceMs } }: { readonly row: StackRow }) {
-  const { backup, hasData } = stack;
+  const { backup, protection } = stack;
   return (
     <>
       <th scope="row">
@@ -104,19 +104,15 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
           {SYNC[sync].label}
         </StatusBadge>
       </td>
-      <td className="stack-backup" data-empty={!(backup || hasData) || undefined}>
-        {backup ? (
-          <StatusBadge plain tone={BACKUP_TONES[backup.state]}>
-            {backup.state === 'ok' && backup.last ? <RelativeTime ms={backup.last.atMs} /> : backup.state}
-          </StatusBadge>
-        ) : hasData ? (
-          <StatusBadge plain tone="warn">
-            never
-          </StatusBadge>
-        ) : hasData === false ? (
+      <td className="stack-backup" data-empty={!protection || protection.state === 'no-data' || undefined}>
+        {!protection ? (
+          '–'
+        ) : protection.state === 'no-data' ? (
           'no data'
         ) : (
-          '–'
+          <StatusBadge plain tone={PROTECTION[protection.state].tone}>
+            {protection.state === 'ok' && backup?.last ? <RelativeTime ms={backup.last.atMs} /> : protection.state}
+          </StatusBadge>
         )}
       </td>
       <td className="stack-since">{sinceMs === null ? '–' : <RelativeTime ms={sinceMs} />}</td>

@@ -1,88 +1,32 @@
-// Reports the stacks whose backups fail, are overdue, leave data out or are not set up.
+// Reports the protection of every stack's data.
 
 import { plural } from '../../../core/plural.ts';
-import { belongsToHost } from '../../../core/protect/system-folders.ts';
-import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import { formatNameList } from '../../../core/spec/suggest.ts';
-import type { DesiredService } from '../../../core/state/desired.ts';
-import { listServiceMounts } from '../../../core/state/service-mounts.ts';
-import { formatAge } from '../../../core/status/format-condition.ts';
-import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
-import { type BackupStatus, getBackupStatus } from '../../../operations/backup/backup-schedule.ts';
+import { groupWarnings } from '../../../core/status/group-warnings.ts';
 import type { OperationContext } from '../../../operations/context.ts';
+import { getProtection } from '../../../operations/protection/protection.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import { listInventory } from '../../../state/inventory.ts';
 import type { CheckResult } from './check-result.ts';
 
 const CHECK = 'backups';
 
-/** Returns one result for each stack with a problem, or else a single one. It returns none if no stack has data. */
+/** Returns one result for each distinct warning, or else a single one. It returns none if no stack needs backups. */
 export async function checkBackups(ctx: OperationContext): Promise<readonly CheckResult[]> {
-  const { store, clock } = ctx.deps;
-  // The `source` check reports an unreadable fleet. The stored schedules still apply then.
+  const { deps } = ctx;
+  // The `source` check reports an unreadable fleet. The stored settings still apply then.
   const snapshot = await readCurrentFleet(ctx).catch(() => null);
-  const statuses = listInventory(ctx.deps).flatMap(({ stack, atMs }) => {
-    const declared = snapshot?.fleet.stacks.get(stack);
-    // A stack whose first deploy has not succeeded may have nothing to back up.
-    const schedule = declared && store.applied(stack) ? getBackupSettings(declared).schedule : undefined;
-    const status = getBackupStatus(ctx, stack, schedule === undefined ? undefined : { schedule, sinceMs: atMs });
-    return status ? [{ stack, status }] : [];
+  const names = listInventory(deps).map(({ stack }) => stack);
+  const protections = names.sort().flatMap((stack) => {
+    const protection = getProtection(deps, stack, snapshot?.fleet.stacks.get(stack));
+    return protection ? { stack, ...protection } : [];
   });
-  const problems = statuses.flatMap(({ stack, status }) => describeProblem(stack, status, clock.nowMs()) ?? []);
-  const unprotected = listInventory(ctx.deps).flatMap(({ stack, desired }) => {
-    const declared = snapshot?.fleet.stacks.get(stack);
-    return declared &&
-      !declared.backup &&
-      !getBackupSettings(declared).schedule &&
-      desired.services.some((service) => writesData(declared, service))
-      ? stack
-      : [];
+  const warnings = protections.flatMap(({ stack, warnings }) => warnings.map((warning) => ({ stack, ...warning })));
+  const results = groupWarnings(warnings, deps.clock.nowMs()).map(({ kind, text, help }): CheckResult => {
+    // Only these two change the exit code.
+    const isFailure = kind === 'failing' || kind === 'overdue';
+    return { check: CHECK, ...(isFailure ? { ok: false } : { ok: true, warning: true }), says: text, help };
   });
-  if (unprotected.length > 0)
-    problems.push({
-      check: CHECK,
-      ok: true,
-      warning: true,
-      says: `no backups are scheduled for the data of ${formatNameList(unprotected.sort())}`,
-      help: 'run `windlass protect` in a checkout of the repository',
-    });
-  if (problems.length > 0 || statuses.length === 0) return problems;
-  return [{ check: CHECK, ok: true, says: `${plural(statuses.length, 'stack')}, none failing or overdue`, help: '' }];
-}
-
-/** Files from git often lack `:ro` by oversight. */
-const writesData = ({ files }: LoadedStack, service: DesiredService): boolean =>
-  listServiceMounts(service).some(
-    (mount) =>
-      mount.isWritable &&
-      (mount.kind === 'bind'
-        ? !belongsToHost(mount.path) && !files.some(({ path }) => mount.path.endsWith(`/${path}`))
-        : mount.kind === 'volume' || mount.kind === 'unknown'),
-  );
-
-function describeProblem(stack: string, status: BackupStatus, nowMs: number): CheckResult | null {
-  const { state, failing, overdueSinceMs, last } = status;
-  const lastText = last ? `the last one is ${formatAge(nowMs - last.atMs)} old` : 'it has no backup yet';
-  if (state === 'failing' && failing)
-    return {
-      check: CHECK,
-      ok: false,
-      says: `backups of ${stack} have been failing for ${formatAge(nowMs - failing.sinceMs)}, and ${lastText}: ${failing.code}: ${failing.message}`,
-      help: `fix the cause, then run \`windlass backup ${stack}\``,
-    };
-  if (overdueSinceMs !== null)
-    return {
-      check: CHECK,
-      ok: false,
-      says: `the backup of ${stack} was due ${formatAge(nowMs - overdueSinceMs)} ago, and ${lastText}`,
-      help: `run \`windlass backup ${stack}\`, and check that \`windlass run\` or its timer is running`,
-    };
-  if (state !== 'partial') return null;
-  return {
-    check: CHECK,
-    ok: true,
-    warning: true,
-    says: `the last backup of ${stack} is partial: it leaves out some of the stack's data`,
-    help: `run \`windlass protect ${stack}\` in a checkout, or see \`windlass backups coverage ${stack}\``,
-  };
+  const count = protections.filter(({ state }) => state === 'ok').length;
+  if (results.length > 0 || count === 0) return results;
+  return [{ check: CHECK, ok: true, says: `the data of ${plural(count, 'stack')} is backed up`, help: '' }];
 }

@@ -1,0 +1,38 @@
+// Finds the replicas that should have a stack's last archive by now, and do not. It contacts no store.
+
+import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
+import type { LastBackup } from '../../state/records/backup.ts';
+import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/** How long a running controller may take to copy an archive. */
+const GRACE_MS = 60 * 60_000;
+const MAX_SEARCHED_RUNS = 200;
+
+export function listLaggingReplicas(
+  deps: Dependencies,
+  stack: string,
+  last: LastBackup,
+): readonly { readonly replica: string; readonly sinceMs: number }[] {
+  const { archives, state, clock } = deps;
+  return (archives?.replicas ?? []).flatMap(({ name: replica }) => {
+    const id = toCopyId(replica, last.archive);
+    const damagedAtMs = state.archive.copyDamagedAtMs.get(id);
+    if (damagedAtMs !== null) return { replica, sinceMs: damagedAtMs };
+    if (state.archive.replicaCopies.get(id) !== null) return [];
+    const sinceMs = findFirstUncopiedMs(deps, stack, replica) ?? last.atMs;
+    const isCopying = state.controller.heartbeat.get() !== null && state.archive.replicaFailures.get(replica) === null;
+    return isCopying && clock.nowMs() - sinceMs < GRACE_MS ? [] : { replica, sinceMs };
+  });
+}
+
+/** With frequent backups the last archive is always young, however long the replica has been stuck. */
+function findFirstUncopiedMs({ state, store }: Dependencies, stack: string, replica: string): number | undefined {
+  const completeAtMs = state.archive.replicatedAtMs.get(replica) ?? 0;
+  const copied = new Set(listKnownCopies(state, replica).map(formatBackupRunMessage));
+  const backups = store
+    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
+    .filter(({ operation, endedAtMs }) => operation === 'backup' && endedAtMs > completeAtMs);
+  const newestCopy = backups.findIndex(({ message }) => copied.has(message));
+  return (newestCopy < 0 ? backups : backups.slice(0, newestCopy)).at(-1)?.endedAtMs;
+}
