@@ -5,7 +5,7 @@ import { describeStack } from '../../dashboard/src/status/stack-status.ts';
 import { COMMIT, failing, ready, summarize, unreachable } from './summaries.ts';
 
 const unhealthy = summarize('a', { kind: 'in-sync' }, { health: { state: 'failed', detail: 'web is unhealthy' } });
-const overdue = { state: 'overdue', overdueSinceMs: 5, schedule: '', nextMs: null, last: null, failing: null } as const;
+const overdue = { state: 'overdue', warnings: [{ kind: 'overdue', message: '', help: '', sinceMs: 5 }] } as const;
 
 describe('describeStack', () => {
   it.each([
@@ -23,7 +23,7 @@ describe('describeStack', () => {
       'healthy',
       'drifted',
     ],
-    ['an overdue backup', { ...ready('a'), backup: overdue }, 'warning', 'healthy', 'synced'],
+    ['an overdue backup', { ...ready('a'), protection: overdue }, 'warning', 'healthy', 'synced'],
     ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
     ['new', { ...ready('a'), conditions: [], revision: null }, 'progressing', 'unknown', 'pending'],
     ['suspended', summarize('a', { kind: 'suspended', reason: '' }), 'paused', 'unknown', 'unknown'],

@@ -4,6 +4,7 @@ import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
 import { isFailure } from '../../../src/core/status/status-events.ts';
 import { formatReason, shortenIds } from './labels.ts';
+import { PROTECTION } from './protection.ts';
 
 export type Tone = 'good' | 'bad' | 'warn' | 'busy' | 'paused' | 'neutral';
 
@@ -48,7 +49,7 @@ export interface StackState {
   readonly sync: keyof typeof SYNC;
 }
 
-type StackFacts = Pick<StackSummary, 'conditions' | 'backup' | 'jobs'>;
+type StackFacts = Pick<StackSummary, 'conditions' | 'protection' | 'jobs'>;
 
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
 const WORKING_REASONS: readonly Reason[] = [
@@ -113,9 +114,10 @@ function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
 
 /** Finds what needs attention in a stack that is ready. */
 function findWarning(stack: StackFacts): { readonly message: string; readonly sinceMs: number } | null {
-  const { failing, overdueSinceMs = null } = stack.backup ?? {};
-  if (failing) return { message: `backup failing: ${failing.message}`, sinceMs: failing.sinceMs };
-  if (overdueSinceMs !== null) return { message: 'backup overdue', sinceMs: overdueSinceMs };
+  // The milder warnings about backups only colour their own column, or they would hide every new problem.
+  const [backup] = stack.protection?.warnings ?? [];
+  if (backup && PROTECTION[backup.kind].tone === 'bad')
+    return { message: backup.message, sinceMs: backup.sinceMs ?? 0 };
   for (const { name, state, failing, overdueSinceMs } of stack.jobs ?? []) {
     if (overdueSinceMs !== null) return { message: `job ${name} overdue`, sinceMs: overdueSinceMs };
     if (state === 'failing' && failing) return { ...failing, message: `job ${name} failing: ${failing.message}` };

@@ -205,7 +205,7 @@ function formatDrill(
   const rows: [string, string][] = [];
   if (last) {
     const text = `${last.archive.slice(0, 12) || 'no archive'}, ${last.outcome} ${formatAge(nowMs - last.atMs)} ago, took ${formatElapsed(last.durationMs)}: ${oneLine(last.message)}`;
-    rows.push(['drill', last.outcome === 'verified' ? text : io.paint('red', text)]);
+    rows.push(['drill', last.outcome === 'failed' || last.outcome === 'partial' ? io.paint('red', text) : text]);
   } else rows.push(['drill', io.paint('yellow', 'none yet')]);
   if (verified && verified.archive !== last?.archive)
     rows.push(['verified', `${verified.archive.slice(0, 12)}, ${formatAge(nowMs - verified.atMs)} ago`]);

@@ -56,6 +56,7 @@ async function runDrill({ ctx, revision, reporter, stop, abort }: NodeScope, sta
   updateDrillBackoff(ctx, stack, null);
   reporter.log(`archive ${archive.slice(0, 12)}: ${message}`, {
     stack,
-    ...(outcome === 'verified' ? { reason: 'Drilled' } : { level: 'warning', reason: 'DrillPartial' }),
+    level: outcome === 'partial' ? 'warning' : 'info',
+    reason: outcome === 'verified' ? 'Drilled' : 'DrillPartial',
   });
 }

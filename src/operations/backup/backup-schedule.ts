@@ -11,8 +11,8 @@ import {
   type ScheduleStatus,
   type ScheduleVerdict,
 } from '../../core/status/schedule.ts';
+import { listActivities } from '../../state/activities.ts';
 import { findInInventory, isInInventory } from '../../state/inventory.ts';
-import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import { getBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
@@ -31,8 +31,12 @@ export interface BackupStatus extends ScheduleStatus {
   readonly failing: FailingBackup | null;
 }
 
-export const getDeclaredSchedule = (_deps: Dependencies, stack: LoadedStack): Schedule | null =>
-  getBackupSettings(stack).schedule ?? null;
+/** The fleet's default schedules are meant for the stacks that have data. */
+export const ignoresDefaults = ({ state }: Dependencies, stack: LoadedStack): boolean =>
+  stack.inheritsBackupSchedule === true && state.stack.backupNeeds.get(stack.name)?.hasData === false;
+
+export const getDeclaredSchedule = (deps: Dependencies, stack: LoadedStack): Schedule | null =>
+  ignoresDefaults(deps, stack) ? null : (getBackupSettings(stack).schedule ?? null);
 
 /**
  * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
@@ -68,16 +72,14 @@ export function recordBackupSchedule({ state, clock }: Dependencies, name: strin
 
 /** A stack's first backup is due at the first scheduled time after its schedule was recorded. */
 function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSchedule): ScheduleVerdict {
-  const { state, store, clock } = deps;
+  const { state, clock } = deps;
   const last = state.stack.lastBackups.get(name);
   return judgeSchedule(stored.schedule, clock.nowMs(), {
     lastMs: Math.max(last?.atMs ?? stored.sinceMs, stored.skipsUntilMs ?? 0),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: state.stack.backupFailures.get(name)?.nextMs ?? 0,
-    // A backup holds the lease exclusively, and the first one may take hours.
-    isUnderWay: () =>
-      isLockedExclusively(deps, name) &&
-      store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'backup'),
+    // The first backup may take hours.
+    isUnderWay: () => listActivities(deps, name).some(({ kind }) => kind === 'backup'),
   });
 }
 

@@ -59,6 +59,14 @@ describe('a stack without an archive', () => {
     },
   );
 
+  it("gets the fleet's default schedule only while it has data", async () => {
+    sim.source.push({ 'fleet.yaml': `apiVersion: windlass/v1\nkind: Fleet\ndefaults: { backup: { ${YEARLY} } }\n` });
+    await apply('', []);
+    expect(sim.deps.state.stack.backupSchedules.get('shop')).toBeNull();
+    await apply('');
+    expect(read()?.state).toBe('pending');
+  });
+
   it('is quiet after a commit that only opts out, whatever went wrong before', async () => {
     await apply(YEARLY);
     putDrill('failed');

@@ -82,5 +82,6 @@ function describeRun({ id, operation, outcome, message, startedAtMs, isPartial }
 export const DRILL_RESULTS = {
   verified: { label: 'Passed', tone: 'good' },
   partial: { label: 'Partial', tone: 'warn' },
+  inconclusive: { label: 'Data checked', tone: 'neutral' },
   failed: { label: 'Failed', tone: 'bad' },
 } as const satisfies Record<string, Appearance>;

@@ -1,7 +1,6 @@
 // Decides when a stack's scheduled drill is due, and reports its drill status from the stored state.
 import type { Fault } from '../../../core/fault.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import { getNodeName } from '../../../core/state/stack-id.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
 import {
   describeSchedule,
@@ -10,13 +9,13 @@ import {
   type ScheduleStatus,
   type ScheduleVerdict,
 } from '../../../core/status/schedule.ts';
-import { isLocked } from '../../../state/leases.ts';
+import { listActivities } from '../../../state/activities.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { getBackupSettings } from '../../archive/backup-settings.ts';
+import { ignoresDefaults } from '../../backup/backup-schedule.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { toDrillLease } from './drill-lease.ts';
 
 export interface DrillStatus extends ScheduleStatus {
   readonly last: LastDrill | null;
@@ -27,10 +26,11 @@ export interface DrillStatus extends ScheduleStatus {
 }
 
 /** Stores the schedule that git has for the stack, and writes nothing if that is unchanged. */
-export function recordDrillSchedule({ state, clock }: Dependencies, declared: LoadedStack): void {
+export function recordDrillSchedule(deps: Dependencies, declared: LoadedStack): void {
+  const { state, clock } = deps;
   const { drillSchedules, lastBackups } = state.stack;
   const { name } = declared;
-  const schedule = getBackupSettings(declared).drill?.schedule;
+  const schedule = ignoresDefaults(deps, declared) ? undefined : getBackupSettings(declared).drill?.schedule;
   const stored = drillSchedules.get(name);
   if (schedule === undefined) return void (stored && drillSchedules.delete(name));
   const backedUpAtMs = stored?.backedUpAtMs ?? lastBackups.get(name)?.atMs;
@@ -44,7 +44,7 @@ export function recordDrillSchedule({ state, clock }: Dependencies, declared: Lo
 
 /** The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists. */
 function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
-  const { state, store, clock } = deps;
+  const { state, clock } = deps;
   const stored = state.stack.drillSchedules.get(name);
   const lastBackup = stored && state.stack.lastBackups.get(name);
   if (!stored || !lastBackup) return null;
@@ -56,9 +56,7 @@ function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
     durationMs: last?.durationMs ?? 0,
     retryAtMs: stored.nextMs,
     triedAtMs: Math.max(last?.atMs ?? 0, stored.backedUpAtMs ?? lastBackup.atMs),
-    isUnderWay: () =>
-      isLocked(deps, toDrillLease(getNodeName(name))) &&
-      store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'drill'),
+    isUnderWay: () => listActivities(deps, name).some(({ kind }) => kind === 'drill'),
   });
 }
 
