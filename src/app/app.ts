@@ -17,6 +17,7 @@ import { listTimelines } from './backups/timeline.ts';
 import { exportArchiveFile, importArchiveFile } from './backups/transfer.ts';
 import { verifyArchives } from './backups/verify.ts';
 import { apply } from './deployments/apply.ts';
+import { awaitRollback } from './deployments/await-rollback.ts';
 import { diffStack } from './deployments/diff.ts';
 import { previewPlan } from './deployments/preview.ts';
 import { confirmPrune, reviewPrune } from './deployments/prune-review.ts';
@@ -139,6 +140,7 @@ export class App {
       reconcile: exposeDetailed(ctx, thenPublish(reconcileNow)),
       rehearse: expose(ctx, rehearseStack),
       rollback: exposeDetailed(ctx, rollBackStack),
+      awaitRollback: expose(ctx, awaitRollback),
       previewPrune: exposeDetailed(ctx, reviewPrune),
       prune: exposeDetailed(ctx, thenPublish(confirmPrune)),
       resolveFiles: expose(ctx, resolveFiles),

@@ -147,6 +147,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   RestoreFailed:
     'services that a hook scaled could not be restored to their replica counts; the operator must intervene',
   RolledBack: 'an older revision is running after a failed deploy or manual rollback, until the stack changes in git',
+  RollbackFailed: 'the older revision could not be deployed; the stack does not return to the rejected one by itself',
   Superseded: 'a newer commit arrived before this deploy finished',
   NotVerified: 'the latest commit is not signed as the policy requires; the last verified commit keeps running',
   Verified: 'the commit is signed as the policy requires',

@@ -8,10 +8,12 @@ import type { CommitSummary } from '../../core/state/revision.ts';
 import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
+import { findPostponingHold } from '../../operations/deploy/rollback.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import { digestDeclaration, digestDeployHooks } from '../../operations/hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../../operations/images/stack-images.ts';
-import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
+import { needsWork } from '../../operations/reconcile/needs-work.ts';
+import { findRestoredHold, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
@@ -42,6 +44,10 @@ export interface RollbackPlan extends StackInput {
   readonly hooks: readonly HookPreview[];
   /** The rollback waits until this hold ends. */
   readonly hold: Hold | null;
+  /** Set if the rollback replaces the version that a restore brought back, and ends that restore's hold. */
+  readonly replacesRestore?: true;
+  /** Set if the target already runs, so that the rollback only keeps git's version out. */
+  readonly isInPlace?: true;
   /** Set if the stack's last rollback is held, which makes this one held too. */
   readonly staysHeld?: true;
   /** Says that the stack's deploy window is closed. The rollback goes ahead all the same. */
@@ -57,13 +63,13 @@ export interface PreparedRollback {
 
 /** It works from the last fetch. Throws if the newest commit is rejected, if there is no target, or if the target cannot be deployed. */
 export async function prepareRollback(ctx: OperationContext, { stack, to }: RollbackInput): Promise<PreparedRollback> {
-  const { store, state, source } = ctx.deps;
+  const { source } = ctx.deps;
   await requireStack(ctx, stack);
   const newest = await ctx.reader.read((await source.tip()) ?? (await source.fetch()));
   const rejection = await checkRevision(ctx, newest.revision.commit);
   if (rejection) throw rejection;
   const commit = to && (await completeCommitId(ctx, stack, newest.revision.commit, to));
-  const { isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, commit);
+  const { leaves, isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, commit);
   if (evaluation.kind === 'refused') throw evaluation.fault;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
 
@@ -71,7 +77,6 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   const orBare = (id: string, commit: CommitSummary | null) => commit ?? { id, subject: '', author: '', url: null };
   const describeChange = async (id: string) => orBare(id, await findLastChange(ctx, newest.fleet, stack, id));
   const target = evaluation.snapshot.revision.commit;
-  const deployed = [store.attempt(stack)?.revision, isUndeployed ? undefined : store.applied(stack)?.revision];
   const declared = newest.fleet.stacks.get(stack) ?? evaluation.stack;
   const closedWindow = describeClosedWindow(
     selectWindows(declared.windows, ctx.deps.settings.windows),
@@ -79,15 +84,17 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   );
   const plan: RollbackPlan = {
     stack,
-    from: await describeChange(deployed.find((commit) => commit && commit !== target) ?? newest.revision.commit),
+    from: await describeChange(leaves),
     to: orBare(target, await summarizeCommit(ctx.deps, target)),
     toChange: await describeChange(target),
     isUndeployed,
     replacesImages: hasImageUpdates(evaluation.images),
     diff: evaluation.diff,
     hooks,
-    hold: findCurrentHold(ctx.deps, declared),
-    ...(state.stack.rollbacks.get(stack)?.isHeld && { staysHeld: true }),
+    hold: findPostponingHold(ctx.deps, declared),
+    ...(findRestoredHold(ctx.deps, stack) && { replacesRestore: true }),
+    ...(!needsWork(evaluation) && { isInPlace: true }),
+    ...(readRollback(ctx.deps, stack)?.isHeld && { staysHeld: true }),
     ...(closedWindow && { closedWindow }),
     digest: digestRollback(evaluation, newest),
   };

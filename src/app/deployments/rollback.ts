@@ -5,6 +5,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordManualRollback } from '../../operations/deploy/rollback.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import type { Call, ConfirmedCall, Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
@@ -47,6 +48,10 @@ export async function rollBackStack(
     return { result: { stack, to, by: 'controller' }, details: null };
   const view = await createPlan(ctx, [stack], { followsLocalTags: false, commit: newest.revision.commit });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
+  const [evaluation] = view.evaluations.filter(({ name }) => name === stack);
+  // Something may have come in the way of the target since the preview. An error of git's version alone does not count.
+  if (evaluation?.kind === 'refused' && !plan.isInPlace) throw evaluation.fault;
+  if (evaluation?.kind === 'invalid' && !plan.isInPlace) throw new InvalidStack(evaluation.diagnostics);
   return {
     result: { stack, to, by: 'this process', runs: outcome?.runs ?? [] },
     details: { failures, hold: view.held.get(stack) ?? null },

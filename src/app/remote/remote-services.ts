@@ -8,6 +8,7 @@ import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ArchiveDescription } from '../backups/list.ts';
 import type { Detailed } from '../call.ts';
+import type { RollbackEnd } from '../deployments/await-rollback.ts';
 import type { DiffResult } from '../deployments/diff.ts';
 import type { PlanResult } from '../deployments/plan-result.ts';
 import type { RollbackPlan } from '../deployments/rollback-plan.ts';
@@ -128,6 +129,13 @@ export async function connectServices(
         await confirm();
         const body = { to, digest: plan.digest, ...(hold && { hold }) };
         return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
+      },
+      async awaitRollback({ stack, ...query }, { stop, note }) {
+        const request = { method: 'GET', path: ['cli', ...below(stack, 'rollback')], query } as const;
+        // An older controller has no such route.
+        return (
+          (await client.call<RollbackEnd>(request, stop, note).catch(ignoreCodes('NOT_FOUND'))) ?? { outcome: 'queued' }
+        );
       },
       async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages }, call) {
         // An older controller refuses parameters that it does not know.

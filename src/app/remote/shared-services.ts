@@ -28,7 +28,7 @@ export interface SharedServices {
     | 'acknowledge'
     | 'resolveAddress'
   > & { suspend(input: Suspension): Promise<Detailed<Suspension, SuspendDetails>> };
-  readonly deployments: Pick<App['deployments'], 'reconcile' | 'rollback'> & {
+  readonly deployments: Pick<App['deployments'], 'reconcile' | 'rollback' | 'awaitRollback'> & {
     /** Only a local plan can be saved. */
     plan(input: PlanInput): Promise<Detailed<PlanResult, SharedPlanDetails & { readonly saved?: SavedPlan }>>;
     diff(input: DiffInput): Promise<Detailed<DiffResult, SharedDiffDetails>>;

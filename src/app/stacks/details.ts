@@ -13,6 +13,7 @@ import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
+import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { listRehearsals } from '../../operations/rehearse/stored-results.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { findInInventory } from '../../state/inventory.ts';
@@ -119,11 +120,13 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
 }
 
 function describeFailure(
-  { deps: { store, state } }: OperationContext,
+  { deps }: OperationContext,
   { name, conditions }: StackSummary,
 ): Pick<StackStatus, 'rollback' | 'keptLog'> {
-  const record = state.stack.rollbacks.get(name);
-  const rollback = record?.isHeld || conditions.some(({ reason }) => reason === 'RolledBack') ? record : null;
+  const { store } = deps;
+  const record = readRollback(deps, name);
+  const isShown = conditions.some(({ reason }) => reason === 'RolledBack' || reason === 'RollbackFailed');
+  const rollback = record?.isHeld || isShown ? record : null;
   const requestedBy = rollback && getRequester(rollback);
   const keptLog = rollback || store.attempt(name) ? findKeptLog(store, name) : undefined;
   return {

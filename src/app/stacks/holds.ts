@@ -9,6 +9,7 @@ import { abandonMove } from '../../operations/guards/quiesce-records.ts';
 import { listOpenPullRequests } from '../../operations/pull-requests/follow.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
+import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
@@ -60,11 +61,21 @@ export function liftHolds(
   const { store, state, clock } = ctx.deps;
   assertUnblocked(ctx.deps, 'resume', { stack });
   abandonMove(ctx, stack);
+  const rollback = readRollback(ctx.deps, stack);
+  // A rollback that a restore has replaced would come back with the end of the restore's hold.
+  if (!rollback) state.stack.rollbacks.delete(stack);
   const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
-  const rollback = state.stack.rollbacks.get(stack);
   if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
-  if (rollback) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed', 'CrashLoop', 'Unhealthy']);
+  if (rollback)
+    endStall(ctx.deps, stack, [
+      'RolledBack',
+      'RollbackFailed',
+      'HookFailed',
+      'OneShotFailed',
+      'CrashLoop',
+      'Unhealthy',
+    ]);
   // The same version may fail and be rolled back again before the pull request with its cure is merged.
   const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);
   if (rollback) state.stack.resumedRollbacks.put(stack, { digest: rollback.digest, pullRequests });

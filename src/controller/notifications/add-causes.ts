@@ -50,7 +50,7 @@ function listImages(deps: Dependencies, { stack, topic, reason, status }: Draft)
 function findHealthCheck(deps: Dependencies, { stack, topic, reason, status }: Draft): string | undefined {
   if (stack === undefined || status !== 'firing') return undefined;
   if (topic === 'health') return readHealthRecord(deps, stack).outage?.healthCheck;
-  if (topic !== 'deploy' || (reason !== 'Unhealthy' && reason !== 'RolledBack')) return undefined;
+  if (topic !== 'deploy' || !['Unhealthy', 'RolledBack', 'RollbackFailed'].includes(reason)) return undefined;
   // A rollback or a retry may have followed the run that failed.
   return listOutermostRuns(deps.store, stack)
     .slice(0, 2)

@@ -2,15 +2,16 @@
 // container is disposable: `docker system prune` removes it.
 
 import { isSameDefinition } from '../render/desired-digest.ts';
-import type { Applied, Role } from '../state/applied.ts';
+import { type Applied, type Attempt, hasSameTarget, type Role } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import type { ServiceContext } from './context.ts';
+import type { DiffInput, ServiceContext } from './context.ts';
 import { findImageChange } from './images.ts';
 
 interface States {
   readonly applied: Applied | null;
   readonly desired: Desired;
+  readonly failedOneShots?: readonly string[] | undefined;
 }
 
 /** Returns the service's role at the end of the last deploy, or undefined if its definition has changed since. */
@@ -26,12 +27,42 @@ function isUnchanged(deployed: Desired, after: DesiredService): boolean {
   return before.replicas === after.replicas && isSameDefinition(before, after) && after.mounts.every(isMountUnchanged);
 }
 
+/**
+ * Lists the one-shots whose failure a rollback has got past, in the unfinished deploy or in the applied one. They count
+ * as completed until something makes them run again.
+ */
+export function listFailedOneShots(
+  { applied, desired, images, isReverting }: Pick<DiffInput, 'applied' | 'desired' | 'images' | 'isReverting'>,
+  attempt: Attempt | null,
+): readonly string[] {
+  const updates = images?.updates ?? {};
+  const recent = (hasSameTarget(attempt, desired.digest, updates) && attempt?.failedOneShots) || [];
+  const isStillExcused = (service: DesiredService): boolean =>
+    applied?.failedOneShots?.includes(service.name) === true &&
+    isUnchanged(applied.desired, service) &&
+    !updates[service.name] &&
+    !isReverting;
+  return desired.services
+    .filter((service) => recent.includes(service.name) || isStillExcused(service))
+    .map(({ name }) => name);
+}
+
+const isExcused = (
+  { failedOneShots }: States,
+  { name }: DesiredService,
+  containers: readonly ObservedContainer[],
+): boolean =>
+  failedOneShots?.includes(name) === true &&
+  containers.length > 0 &&
+  containers.every(({ state }) => state === 'exited');
+
 /** Whether the service ran to completion with its current definition. `containers` are those of the service. */
 export function hasCompleted(
   states: States,
   service: DesiredService,
   containers: readonly ObservedContainer[],
 ): boolean {
+  if (isExcused(states, service, containers)) return true;
   return (
     service.oneShot !== false &&
     findAppliedRole(states, service) === 'completed' &&
@@ -48,7 +79,7 @@ export function staysCompleted(
   if (!hasCompleted(context, service, containers)) return false;
   if (containers.length < service.replicas && hasLostData(context)) return false;
   // The one-shot of the abandoned revision may have run last, and its results must be replaced.
-  if (context.isReverting && containers.length > 0) return false;
+  if (context.isReverting && containers.length > 0 && !isExcused(context, service, containers)) return false;
   if (containers.length === 0 && context.images?.updates[service.name]) return false;
   return containers.every((container) => findImageChange(context, service, container) === null);
 }

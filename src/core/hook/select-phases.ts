@@ -28,6 +28,8 @@ export function classifyDeploy({
   startedAs,
   unfinished,
 }: DeployFacts): DeployOperation | 'heal' {
+  // A rollback takes over from a revert in git that got stuck on the way to the same version.
+  if (isRollback && startedAs === 'update') return 'rollback';
   // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
   // unchanged.
   if (startedAs) return startedAs;

@@ -59,6 +59,12 @@ export function findStackFinding(
     return describeRecovery(stack, end ? 'rollback ended' : 'recovered', { ...ready, message }, open, EVENT_DELAY_MS);
   }
   if (!ready || !isFailure(ready) || SHARED_REASONS.includes(ready.reason)) return null;
+  // As a stage, it also reaches those who know of the failed deploy or of an earlier rollback.
+  if (ready.reason === 'RollbackFailed')
+    return {
+      ...describeFailure(stack, 'rollback failed', ready),
+      stage: `failed rollback ${readRollbackRequest() ?? ready.revision}`,
+    };
   if (ready.reason === 'RolledBack') {
     const finding = describeFailure(stack, 'rolled back', ready);
     const requestedAtMs = readRollbackRequest();
@@ -66,7 +72,11 @@ export function findStackFinding(
     if (requestedAtMs !== undefined)
       return { ...finding, content: { ...finding.content, level: 'warning' }, stage: `rollback ${requestedAtMs}` };
     // After a resume, Ready keeps the reason until the deploy has ended.
-    return open?.stages && readActivity().kind !== 'rollback' ? null : finding;
+    if (open?.stages && readActivity().kind !== 'rollback') return null;
+    // Those who know that the rollback failed need to hear that its retry has succeeded.
+    return open?.stages?.includes(`failed rollback ${ready.revision}`)
+      ? { ...finding, stage: `rollback ${ready.revision}` }
+      : finding;
   }
   if (INVALID_REASONS.includes(ready.reason)) return describeFailure(stack, 'invalid configuration', ready);
   const { kind, isRunning } = readActivity();

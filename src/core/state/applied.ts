@@ -33,6 +33,8 @@ export interface Applied extends Placement {
   readonly images?: ImagePins;
   /** Whether each service was running or had completed at the end of the deploy. */
   readonly roles: Readonly<Record<string, Role>>;
+  /** The one-shots that failed in the rollback to this version. They count as completed. */
+  readonly failedOneShots?: readonly string[];
   /** Whether the containers may be removed when the stack is deleted from git. */
   readonly prune: boolean;
   /**
@@ -94,6 +96,8 @@ export interface Attempt {
   readonly stopped?: Readonly<Record<string, number>> | undefined;
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
+  /** The one-shots whose failure this rollback has got past. */
+  readonly failedOneShots?: readonly string[];
   /** Set if `lastFault` is one of those failures. */
   readonly isLimited?: boolean;
   /** By service. Each is stored before its update is sent to the Swarm. */

@@ -12,9 +12,9 @@ import {
   computeVerified,
   type RuleResult,
 } from './derived-conditions.ts';
-import { truncateMessage } from './format-condition.ts';
+import { shortenRevision, truncateMessage } from './format-condition.ts';
 import type { Requeue, StatusFacts, StatusInput } from './outcome.ts';
-import { hasUnresolvedFailure, type StatusEvent, selectStatusEvent } from './status-events.ts';
+import { hasUnresolvedFailure, isFailure, type StatusEvent, selectStatusEvent } from './status-events.ts';
 import { STATUS_RULES } from './status-rules.ts';
 
 export interface ComputedStatus {
@@ -29,13 +29,14 @@ export function computeStatus(input: StatusInput): ComputedStatus {
   const { outcome, previous } = input;
   const ready = previous.find((entry) => entry.type === 'Ready');
   const facts: StatusFacts = { ...input, ready, isFailing: hasUnresolvedFailure(previous) };
-  const result = applyRules(facts);
+  const ruled = applyRules(facts);
+  const result = withFailedRollback(facts, ruled);
   const driftFacts = { ...facts, outcome: input.heal ?? outcome };
   const conditions = [
     buildCondition(facts, 'Ready', result.ready, input.revision),
     buildCondition(facts, 'Reconciling', computeReconciling(facts, result), input.revision),
     buildCondition(facts, 'Stalled', computeStalled(facts, result), input.revision),
-    buildCondition(facts, 'Healthy', computeHealthy(facts, result), input.appliedRevision),
+    buildCondition(facts, 'Healthy', computeHealthy(facts, ruled), input.appliedRevision),
     buildCondition(facts, 'Drifted', computeDrifted(driftFacts, result), input.appliedRevision),
     buildCondition(facts, 'Verified', computeVerified(facts), getFetchedRevision(input)),
   ];
@@ -47,6 +48,18 @@ function applyRules(facts: StatusFacts): RuleResult {
   const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
   if (rule === undefined) throw new Error(`no status rule matches the outcome ${facts.outcome.kind}`);
   return rule.result(facts);
+}
+
+/** A rollback fails for the same reasons as a deploy, and is retried like one. But the operator must not take it for one. */
+function withFailedRollback(facts: StatusFacts, result: RuleResult): RuleResult {
+  const { outcome, rollbackTarget, rolledBack, isManualRollback } = facts;
+  const { status, reason, message } = result.ready;
+  if (!rollbackTarget || outcome.kind !== 'failed' || result.ready === facts.ready) return result;
+  // The reason `RestoreFailed` tells that a hook has left services scaled down, which matters more.
+  if (!isFailure({ status, reason }) || reason === 'RestoreFailed') return result;
+  const cause = isManualRollback || !rolledBack ? '' : `; the deploy before it had failed: ${rolledBack}`;
+  const text = `the rollback to ${shortenRevision(rollbackTarget)} failed: ${message}${cause}`;
+  return { ...result, ready: { status, reason: 'RollbackFailed', message: text } };
 }
 
 function getFetchedRevision({ verified, revision }: StatusInput): string {

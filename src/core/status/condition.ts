@@ -47,6 +47,7 @@ export const REASONS = [
   'UpgradeRequired',
   'UpgradeFailed',
   'RolledBack',
+  'RollbackFailed',
   'Superseded',
   'NotVerified',
   'Verified',

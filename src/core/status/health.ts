@@ -57,7 +57,7 @@ function listRelevantContainers(
 
 /**
  * `restarts` maps a container ID to its number of restarts since the deploy began. `recovering` has the IDs of the
- * containers whose problems are worth waiting for.
+ * containers whose problems are worth waiting for. `failedOneShots` count as completed, because a rollback has got past them.
  */
 export function assessHealth(
   desired: Desired,
@@ -65,6 +65,7 @@ export function assessHealth(
   applied: Applied | null,
   restarts: ReadonlyMap<string, number> = new Map(),
   recovering: ReadonlySet<string> = new Set(),
+  failedOneShots: readonly string[] | undefined = applied?.failedOneShots,
 ): Health {
   const problems: HealthProblem[] = [];
   const roles: Record<string, 'running' | 'completed'> = {};
@@ -87,7 +88,7 @@ export function assessHealth(
   };
   for (const service of desired.services) {
     const replicas = listRelevantContainers(service, containers);
-    if (hasCompleted({ applied, desired }, service, replicas)) {
+    if (hasCompleted({ applied, desired, failedOneShots }, service, replicas)) {
       roles[service.name] = 'completed';
       continue;
     }

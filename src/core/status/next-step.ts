@@ -37,6 +37,8 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
   RolledBack: 'push a commit that fixes the stack, or run `windlass resume STACK` to try the same one again',
+  RollbackFailed:
+    'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
   DriftDetected: 'review the differences with `windlass diff STACK`; `windlass apply STACK` repairs them',
   PersistentDrift: 'look for another tool that changes the containers, or set `drift: warn`',
 };

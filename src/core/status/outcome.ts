@@ -90,6 +90,8 @@ export interface StatusInput {
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
   readonly isManualRollback?: boolean | undefined;
+  /** The commit that a rollback has yet to deploy. */
+  readonly rollbackTarget?: string | undefined;
   /** Describes the data that a service lacks although no commit asked for that. */
   readonly lostData?: string | null;
   readonly verified: RevisionVerification;

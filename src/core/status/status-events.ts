@@ -36,7 +36,7 @@ const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
 ]);
 const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
 
-export function isFailure(ready: Condition | undefined): boolean {
+export function isFailure(ready: Pick<Condition, 'status' | 'reason'> | undefined): boolean {
   return ready?.status === 'False' && !BENIGN_REASONS.has(ready.reason);
 }
 

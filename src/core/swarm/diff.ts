@@ -150,10 +150,11 @@ function findCause(
 
 /** Finds the tasks that Swarm itself will never replace, although the service has the right spec. */
 function diffTasks(
-  { swarm, index, desired, add }: Context,
+  { swarm, index, desired, add, failedOneShots }: Context,
   service: SwarmService,
   subject: Pick<Change, 'service' | 'id' | 'name'>,
 ): void {
+  if (failedOneShots?.includes(subject.service)) return;
   const status = service.UpdateStatus?.State;
   if (status === 'updating' || status === 'rollback_started') return;
   const replicas = listReplicas(swarm, service, index.observed.atMs);

@@ -107,7 +107,7 @@ function classifyFailure({ Status: { Err = '' } }: SwarmTask, mustComplete: bool
 }
 
 export function assessSwarmHealth(
-  input: Pick<DiffInput, 'desired' | 'applied' | 'index' | 'isReverting'>,
+  input: Pick<DiffInput, 'desired' | 'applied' | 'index' | 'isReverting' | 'failedOneShots'>,
   swarm: ObservedSwarm,
   sentUpdates?: Readonly<Record<string, SentUpdate>>,
   awaitingProof: readonly string[] = [],
@@ -121,6 +121,10 @@ export function assessSwarmHealth(
       const message = `service ${key} does not exist`;
       const problem = { service: key, containerId: null, code: 'SETTLE_TIMEOUT', message } as const;
       return { state: 'waiting', problem, role: 'running', ready: 0 };
+    }
+    if ((input.failedOneShots ?? applied?.failedOneShots)?.includes(key)) {
+      roles[key] = 'completed';
+      return { state: 'healthy', problem: null, role: 'completed', ready: 0 };
     }
     if (isScheduledJob(input, key)) {
       // Its runs are the scheduler's, and one that failed must not block the stack until the next.

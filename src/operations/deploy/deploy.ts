@@ -42,6 +42,7 @@ import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { planDeploy } from './deploy-plan.ts';
 import type { DeployRun } from './deploy-run.ts';
+import { withRollbackHint } from './failed-one-shots.ts';
 import { getFaultLog, readFailureLog, readProblemLog, withLog } from './failure-log.ts';
 import { revertProjectFiles } from './revert-files.ts';
 import { DeployScheduler } from './scheduler.ts';
@@ -179,7 +180,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         ? superseded
           ? createSupersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
           : new Fault('CANCELLED', describeCancellation(store.attempt(stack)), { cause: error })
-        : withRestoreHint(failed, store.attempt(stack));
+        : withRestoreHint(withRollbackHint(deps, run.stacks.get(stack), failed), store.attempt(stack));
       failures.set(stack, fault);
       const { healthCheck, output } = fault.data;
       if (Array.isArray(output) && output.length > 0) runs.get(stack)?.update({ output: output.map(deps.redact) });
@@ -403,6 +404,7 @@ function recordStart(
     ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup, backupGaps: before.backupGaps } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
+    ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),
     // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.
     ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
     ...(isRetry && before.continuations ? { continuations: before.continuations } : {}),

@@ -4,7 +4,7 @@ import { shortenRevision } from '../../core/status/format-condition.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { OperationContext } from '../context.ts';
-import { isRejectedBy } from '../reconcile/effective-revision.ts';
+import { deleteRollback, isRejectedBy, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findLastChange } from '../source/last-change.ts';
 
@@ -35,7 +35,7 @@ export const describeRollbackEnd = (returning: readonly string[]): string =>
 
 /** Returns the record that a deploy of this evaluation makes obsolete. */
 function findOutdatedRollback({ deps }: OperationContext, evaluated: EvaluatedStack): RollbackRecord | null {
-  const rollback = deps.state.stack.rollbacks.get(evaluated.name);
+  const rollback = readRollback(deps, evaluated.name);
   return rollback?.isHeld || evaluated.rolledBackFrom || isRejectedBy(rollback, evaluated) ? null : rollback;
 }
 
@@ -45,7 +45,7 @@ export async function findRollbackEnd(ctx: OperationContext, evaluated: Evaluate
   const rollback = findOutdatedRollback(ctx, evaluated);
   if (!rollback || rollback.isImageOnly) return null;
   const returning = listReturningServices(rollback, {
-    rejected: await ctx.versions.read(name, rollback.revision),
+    rejected: await ctx.versions.read(name, rollback.from ?? rollback.revision),
     target: await ctx.versions.read(name, rollback.instead),
     proposed: await ctx.versions.read(name, snapshot.revision.commit),
   });
@@ -60,7 +60,6 @@ export async function findRollbackEnd(ctx: OperationContext, evaluated: Evaluate
  */
 export async function endRollback(ctx: OperationContext, evaluated: EvaluatedStack): Promise<void> {
   const { name: stack, snapshot } = evaluated;
-  const { rollbacks, resumedRollbacks } = ctx.deps.state.stack;
   const rollback = findOutdatedRollback(ctx, evaluated);
   if (!rollback) return;
   const revision = snapshot.revision.commit;
@@ -70,12 +69,11 @@ export async function endRollback(ctx: OperationContext, evaluated: EvaluatedSta
     (await ctx.versions.compare(stack, rollback.revision, revision, { areTrusted: true })) !== 'same';
   const change = isByCommit ? await findLastChange(ctx, snapshot.fleet, stack, revision) : null;
   // The operator may have asked for another rollback in the meantime.
-  if (rollbacks.get(stack)?.request?.atMs !== rollback.request?.atMs) return;
+  if (readRollback(ctx.deps, stack)?.request?.atMs !== rollback.request?.atMs) return;
   if (effect !== null) {
     const cause = isByCommit ? `commit ${shortenRevision(change?.id ?? revision)}` : 'a change outside git';
     const message = `${cause} ended the rollback: ${effect}`;
     publishEvent(ctx.deps, { stack, level: 'info', reason: 'RollbackEnded', message, revision });
   }
-  rollbacks.delete(stack);
-  resumedRollbacks.delete(stack);
+  deleteRollback(ctx.deps.state, stack);
 }

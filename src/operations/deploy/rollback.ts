@@ -2,26 +2,30 @@
 // changes.
 
 import { Fault } from '../../core/fault.ts';
-import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
+import { isDeclared } from '../../core/preview/changed-stacks.ts';
 import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
-import type { Applied, Attempt } from '../../core/state/applied.ts';
-import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Hold } from '../../core/state/applied.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
+import { BLOCKING_STATES } from '../guards/blocking-states.ts';
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
-import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
+import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
+import { isRestoredHold } from '../reconcile/request-holds.ts';
+import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
+import { concernsCommit } from '../reconcile/stack-versions.ts';
+import { findRestoredHold, isRejectedBy, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-
-/** Whether the deploy failed before its first hook and its first change to a container, as with a pull or a build. */
-const hasChangedNothing = (attempt: Attempt | null, { code }: Fault): boolean =>
-  !attempt?.touched && listOwedPhases(attempt).length === 0 && code !== 'HOOK_FAILED';
+import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 
 /** Returns false if there is nothing to undo or no revision to return to, or if an outage caused the failure. */
 export async function recordAutomaticRollback(
@@ -31,16 +35,18 @@ export async function recordAutomaticRollback(
 ): Promise<boolean> {
   const { store, state, redact } = ctx.deps;
   const { applied, images } = evaluated;
-  if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault)) return false;
+  if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault.code))
+    return false;
   const isImageOnly = applied.desired.digest === evaluated.resolved.desired.digest;
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
-  const existing = state.stack.rollbacks.get(evaluated.name);
+  const existing = readRollback(ctx.deps, evaluated.name);
   // The operator has asked for this rollback while the deploy was failing.
-  if (existing?.isHeld && !evaluated.rolledBackFrom) return true;
+  if (!evaluated.rolledBackFrom && (existing?.isHeld || (existing?.request && isRejectedBy(existing, evaluated))))
+    return true;
   const { service } = fault.data;
   // An image update of a revision that already replaces a rejected one must not bring the rejected one back.
   const earlier = isImageOnly && evaluated.rolledBackFrom ? existing : null;
@@ -72,44 +78,6 @@ export async function recordAutomaticRollback(
   return true;
 }
 
-/**
- * Returns the default target of a manual rollback: the applied revision if a newer change has not been deployed, or
- * else the revision before it. Returns undefined if there is none.
- */
-export async function findRollbackTarget(
-  ctx: OperationContext,
-  stack: string,
-  snapshot: FleetSnapshot,
-): Promise<string | undefined> {
-  const { store, state } = ctx.deps;
-  const applied = store.applied(stack);
-  if (applied && (await hasUndeployedChange(ctx, stack, snapshot, applied))) return applied.revision;
-  return state.stack.previous.get(stack)?.revision;
-}
-
-/** Returns the images that ran with the target commit, or undefined if the deployed ones or the tags apply. */
-export async function findRollbackImages(
-  ctx: OperationContext,
-  stack: string,
-  snapshot: FleetSnapshot,
-  commit: string,
-): Promise<{ readonly digest: string; readonly images: ImagePins } | undefined> {
-  const { store, state } = ctx.deps;
-  const applied = store.applied(stack);
-  const previous = state.stack.previous.get(stack);
-  // After an image update, the previous deploy can have the same commit as the current one.
-  if (
-    commit === applied?.revision &&
-    (previous?.revision !== commit || (await hasUndeployedChange(ctx, stack, snapshot, applied)))
-  )
-    return store.attempt(stack) && applied.images
-      ? { digest: applied.desired.digest, images: applied.images }
-      : undefined;
-  return previous?.revision === commit && previous.images
-    ? { digest: previous.digest, images: previous.images }
-    : undefined;
-}
-
 /** Returns who asked for the rollback that this deploy carries out. A retry or a resync may start it before their trigger arrives. */
 export function findRollbackRequester(
   state: State,
@@ -129,32 +97,11 @@ export function finishImageRollback(state: State, stack: string): void {
   else state.stack.rollbacks.put(stack, rest);
 }
 
-async function hasUndeployedChange(
-  ctx: OperationContext,
-  stack: string,
-  snapshot: FleetSnapshot,
-  applied: Applied,
-): Promise<boolean> {
-  const attempt = ctx.deps.store.attempt(stack);
-  if (attempt?.imageUpdates && attempt.operation !== 'rollback') return true;
-  // After an earlier rollback, the effective revision is that rollback's target.
-  const effective = await ctx.revisions.findEffectiveSnapshot(stack, snapshot);
-  const wanted = effective.fleet.stacks.get(stack);
-  if (!wanted || effective.revision.commit === applied.revision) return false;
-  try {
-    const before = (await ctx.reader.read(applied.revision)).fleet.stacks.get(stack);
-    if (before?.sourceDigest === wanted.sourceDigest) return false;
-  } catch (error) {
-    // The applied commit is no longer in the repository, for example after a force push, so it cannot be the target.
-    if (isCommitLost(error, applied.revision)) return false;
-    throw error;
-  }
-  try {
-    return (await ctx.forStack(stack).resolver.resolve(wanted, effective)).desired.digest !== applied.desired.digest;
-  } catch (error) {
-    if (error instanceof InvalidStack) return true;
-    throw error;
-  }
+/** A restore that finishes later would replace the rollback, so the operator has to decide again afterwards. */
+export function assertNotRestoring(deps: Dependencies, stack: string): void {
+  const restore = BLOCKING_STATES.restore(deps, { stack });
+  if (restore)
+    throw new Fault(restore.code, `stack ${stack} is blocked: ${restore.reason}`, { data: { stack, ...restore.data } });
 }
 
 /** When signatures are required, only the ancestors of the accepted commit are covered by one. */
@@ -179,40 +126,40 @@ export async function recordManualRollback(
   trigger?: string,
   options: { readonly hold?: boolean | undefined; readonly user?: string | undefined } = {},
 ): Promise<{ readonly from: string; readonly to: string }> {
-  const { state, source } = ctx.deps;
-  const spec = snapshot.fleet.stacks.get(stack);
-  if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
-  const target = to ?? (await findRollbackTarget(ctx, stack, snapshot));
-  if (target === undefined)
-    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
-  const commit = (await source.commit(target)).id;
+  const { store, state, source, clock } = ctx.deps;
+  if (!isDeclared(snapshot.fleet, stack))
+    throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is not declared`);
+  const { from, commit, version } = await findRollbackTarget(ctx, stack, snapshot, to);
   await assertAcceptedTarget(ctx, snapshot, commit);
-  await loadStackAtRevision(ctx, commit, stack);
-  const resolved = await ctx.forStack(stack).resolver.resolve(spec, snapshot);
-  const { desired } = resolved;
+  const { stack: target } = await loadStackAtRevision(ctx, commit, stack);
+  const rejected = await describeRejected(ctx, stack, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
-  const earlier = await findRollbackImages(ctx, stack, snapshot, commit);
-  const current = { ...ctx.deps.store.applied(stack)?.images, ...ctx.deps.store.attempt(stack)?.imageUpdates };
+  assertNotRestoring(ctx.deps, stack);
+  const earlier = version?.images && { digest: version.digest, images: version.images };
+  const current = { ...store.applied(stack)?.images, ...store.attempt(stack)?.imageUpdates };
   const replaced = Object.entries(current).filter(([service, { id, reference, build }]) => {
     const target = earlier?.images[service];
     return target?.reference === reference && target.build === build && target.id !== id;
   });
-  const hold = selectActiveHold(spec, ctx.deps.store.holds(stack), ctx.deps.clock.nowMs());
+  const hold = findPostponingHold(ctx.deps, snapshot.fleet.stacks.get(stack) ?? target);
+  const restored = findRestoredHold(ctx.deps, stack);
   const { user } = options;
   state.stack.resumedRollbacks.delete(stack);
   state.stack.rollbacks.put(stack, {
-    digest: desired.digest,
-    ownDigest: withoutInheritedDigests(desired).digest,
-    hooks: digestDeployHooks({ stack: spec, snapshot, resolved }),
+    ...rejected,
     revision: snapshot.revision.commit,
+    from,
     instead: commit,
     reason: 'manual rollback',
     ...(hold ? { heldSinceMs: hold.sinceMs } : {}),
-    ...(trigger ? { request: { trigger, atMs: ctx.deps.clock.nowMs(), ...(user && { user }) } } : {}),
-    ...((options.hold || state.stack.rollbacks.get(stack)?.isHeld) && { isHeld: true }),
+    ...(trigger ? { request: { trigger, atMs: clock.nowMs(), ...(user && { user }) } } : {}),
+    ...((options.hold || readRollback(ctx.deps, stack)?.isHeld) && { isHeld: true }),
     ...(earlier ? { images: earlier.images } : {}),
-    ...(earlier?.digest === desired.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
+    ...(earlier?.digest === rejected.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });
+  // The rollback is the newer decision, and keeps git's version out in the restore's place.
+  if (restored) store.deleteHold(stack, restored.kind, restored.service);
+  resetOneShotAttempts(ctx.deps, stack);
   rejectImages(ctx.deps, stack, Object.fromEntries(replaced));
   publishEvent(ctx.deps, {
     stack,
@@ -221,5 +168,34 @@ export async function recordManualRollback(
     message: `manually rolled back to ${commit.slice(0, 7)}${trigger ? ` by ${user ?? trigger}` : ''}`,
     revision: snapshot.revision.commit,
   });
-  return { from: snapshot.revision.commit, to: commit };
+  return { from, to: commit };
+}
+
+/** Returns the hold that a rollback has to wait for. It does not wait for that of a finished restore, but ends it. */
+export const findPostponingHold = ({ store, clock }: Dependencies, stack: LoadedStack): Hold | null =>
+  selectActiveHold(
+    stack,
+    store.holds(stack.name).filter((hold) => !isRestoredHold(hold)),
+    clock.nowMs(),
+  );
+
+/** Identifies the state that git declares. If that is invalid, the deployed one is rejected, to which git may return. */
+async function describeRejected(
+  ctx: OperationContext,
+  name: string,
+  snapshot: FleetSnapshot,
+): Promise<Pick<RollbackRecord, 'digest' | 'ownDigest' | 'hooks'>> {
+  const { store } = ctx.deps;
+  const stack = snapshot.fleet.stacks.get(name);
+  try {
+    const resolved = stack && (await ctx.forStack(name).resolver.resolve(stack, snapshot));
+    if (resolved) {
+      const { desired } = resolved;
+      const hooks = digestDeployHooks({ stack, snapshot, resolved });
+      return { digest: desired.digest, ownDigest: withoutInheritedDigests(desired).digest, hooks };
+    }
+  } catch (error) {
+    if (!(error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error.code)))) throw error;
+  }
+  return { digest: store.attempt(name)?.digest ?? store.applied(name)?.desired.digest ?? '' };
 }

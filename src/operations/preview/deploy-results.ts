@@ -9,6 +9,7 @@ import { listInventory } from '../../state/inventory.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { digestInputs } from '../reconcile/stack-versions.ts';
+import { readRollback } from '../reconcile/wanted-version.ts';
 import { listRehearsals } from '../rehearse/stored-results.ts';
 
 const MAX_RUNS = 100;
@@ -126,7 +127,7 @@ async function readReady(input: SectionInput, name: string, commit: string): Pro
 async function findCurrentResult(input: SectionInput, name: string, commit: string): Promise<Result> {
   const { store, state } = input.ctx.deps;
   const ready = await readReady(input, name, commit);
-  const rollback = state.stack.rollbacks.get(name);
+  const rollback = readRollback({ store, state }, name);
   if (rollback?.isHeld && !(await contains(input, rollback.revision, commit)))
     return { outcome: 'waiting', detail: `an earlier rollback lasts until \`windlass resume ${name}\`` };
   if (ready?.reason === 'RolledBack') return { outcome: 'rolled back', detail: ready.message };

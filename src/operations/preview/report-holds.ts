@@ -1,5 +1,6 @@
 // Completes the preview of a stack that does not run the tracked branch, because it is held, rolled back, failing or
 // waiting. Its diff also contains what was merged earlier, so its versions tell what the pull request itself does.
+
 import type { StackReport } from '../../core/markdown/plan.ts';
 import { toRisks } from '../../core/plan/review.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -9,6 +10,7 @@ import { selectActiveHold } from '../guards/active-holds.ts';
 import { listOpenPullRequests } from '../pull-requests/follow.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { describeHoldEnd, findBoundHold } from '../reconcile/bound-holds.ts';
+import { readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { PreviewNodes } from './preview-nodes.ts';
 import { usesChangedFile } from './tracked-inputs.ts';
@@ -21,7 +23,7 @@ export async function reportHolds(
 ): Promise<StackReport> {
   const { deps } = input.ctx;
   const { name, stack, applied, snapshot } = evaluated;
-  const rollback = deps.state.stack.rollbacks.get(name);
+  const rollback = readRollback(deps, name);
   const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
   const isUnready = deps.store.conditions(name).some(({ type, status }) => type === 'Ready' && status === 'False');
   if (!report.diff || !(hold || rollback || isUnready)) return report;

@@ -1,5 +1,6 @@
 // The holds that last until a commit changes their stack: that of a restore, and that of a moved stack's old name.
 // They protect data, so in doubt they stay.
+
 import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
@@ -9,6 +10,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findLastChange } from '../source/last-change.ts';
 import { isRestoredHold } from './request-holds.ts';
+import { deleteRollback, readRollback } from './wanted-version.ts';
 
 /** Each commit of a search costs a load of the fleet. */
 const MAX_SEARCHED_COMMITS = 100;
@@ -74,6 +76,8 @@ export async function endBoundHold(ctx: OperationContext, stack: string, snapsho
   if (readAcceptedCommit(deps) !== revision || findBoundHold(deps, stack)?.sinceMs !== hold.sinceMs) return;
   const message = `commit ${shortenRevision(change?.id ?? revision)} ended the hold: ${describeHoldEnd(hold)}`;
   publishEvent(deps, { stack, level: 'warning', reason: 'HoldEnded', message, revision });
+  // A rollback that the restore has replaced would otherwise come back.
+  if (!readRollback(deps, stack)) deleteRollback(deps.state, stack);
   deps.store.deleteHold(stack, hold.kind, hold.service);
   deps.state.stack.heldCommits.delete(stack);
 }

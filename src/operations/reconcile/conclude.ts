@@ -34,6 +34,8 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
     rollBack:
       facts.onFailure === 'rollback' &&
       !facts.isDrift &&
+      // Undoing a failed rollback would bring back the release that was rejected.
+      !facts.isRollback &&
       !['LOCK_HELD', 'UPGRADE_REQUIRED'].includes(fault.code) &&
       !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,

@@ -4,29 +4,20 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
-import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
+import { isDeclared } from '../../core/preview/changed-stacks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
-import { describeRollback, type RollbackRecord } from '../../state/records/rollback.ts';
+import { describeRollback } from '../../state/records/rollback.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
-import { digestDeployHooks } from '../hooks/hooks-digest.ts';
-import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
+import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
 import type { StackVersions } from './stack-versions.ts';
-
-const isSameState = ({ digest, ownDigest }: RollbackRecord, { resolved: { desired } }: EvaluatedStack): boolean =>
-  digest === desired.digest || ownDigest === withoutInheritedDigests(desired).digest;
-
-/** Whether this is the version that was rolled back, with the same hooks. */
-export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
-  rollback !== null &&
-  isSameState(rollback, evaluated) &&
-  (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
+import { findWantedVersion, isRollback, readRollback, type WantedVersion } from './wanted-version.ts';
 
 const REVISION_CONFLICTS: ReadonlySet<string> = new Set([
   'FILE_IN_THE_WAY',
@@ -46,10 +37,6 @@ export class EffectiveRevisions {
     this.#reader = reader;
     this.#evaluator = evaluator;
     this.#versions = versions;
-  }
-
-  readRollback(stack: string): RollbackRecord | null {
-    return this.#deps.state.stack.rollbacks.get(stack);
   }
 
   /**
@@ -96,44 +83,50 @@ export class EffectiveRevisions {
     });
     return Promise.all([
       ...requestStacks,
-      ...evaluations.map(async (result) => {
-        const rollback = this.readRollback(result.name);
-        if (!rollback) return result;
-        // A revision that was rolled back may conflict with files or data, but that does not concern the one that runs instead.
-        const evaluation =
-          result.kind === 'refused' && (rollback.isHeld || REVISION_CONFLICTS.has(result.fault.code))
-            ? (result.evaluated ?? result)
-            : result;
-        if (evaluation.kind !== 'evaluated' || !(await this.#isRejected(rollback, evaluation))) return result;
-        const target = await this.#reader.read(rollback.instead);
-        const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index, undefined, undefined, {
-          ...(rollback.isHeld ? {} : { updates }),
-          rollback: rollback.images,
-        });
-        if (rolledBack?.kind !== 'evaluated') return rolledBack ?? evaluation;
-        return {
-          ...rolledBack,
-          rolledBackFrom: {
-            revision: snapshot.revision.commit,
-            reason: describeRollback(result.name, rollback),
-            isManual: rollback.request !== undefined,
-            windows: evaluation.stack.windows,
-          },
-        };
-      }),
+      ...evaluations.map((result) => this.#applyRollback(result, snapshot, index, updates)),
     ]);
   }
 
-  /** A new secret or host file may be the fix too, so any other desired state ends a rollback that is not held. */
-  async #isRejected(rollback: RollbackRecord, evaluated: EvaluatedStack): Promise<boolean> {
-    if (rollback.isHeld || isRejectedBy(rollback, evaluated)) return true;
-    if (!isSameState(rollback, evaluated)) return false;
-    // The stored digest of the hooks may cover files that they do not read.
-    const { name, snapshot } = evaluated;
-    return (
-      (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit, { areTrusted: true })) !==
-      'changed'
-    );
+  /** Replaces the evaluation of git's version with that of the rollback's target, if that should run. */
+  async #applyRollback(
+    result: StackEvaluation,
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    updates: NonNullable<ImageOptions['updates']>,
+  ): Promise<StackEvaluation> {
+    const { name } = result;
+    const rollback = readRollback(this.#deps, name);
+    if (!rollback || !isDeclared(snapshot.fleet, name)) return result;
+    const declared = getEvaluatedStack(result) ?? undefined;
+    const wanted = await this.#findWanted(name, snapshot, declared);
+    if (wanted.decidedBy !== 'rollback') return result;
+    const target = await this.#reader.read(wanted.commit);
+    const [evaluation] = await this.#evaluator.evaluate([name], target, index, undefined, undefined, {
+      ...(rollback.isHeld ? {} : { updates }),
+      rollback: rollback.images,
+    });
+    const evaluated = evaluation && getEvaluatedStack(evaluation);
+    if (!evaluated) return declared ? (evaluation ?? result) : result;
+    const rolledBack: EvaluatedStack = {
+      ...evaluated,
+      rolledBackFrom: {
+        revision: snapshot.revision.commit,
+        reason: describeRollback(name, rollback),
+        isManual: rollback.request !== undefined,
+        ...(declared && { windows: declared.stack.windows }),
+      },
+    };
+    // A revision that was rolled back may conflict with files or data, but that does not concern the one that runs instead.
+    const isIrrelevant =
+      result.kind === 'evaluated' ||
+      (result.kind === 'refused' && declared && (rollback.isHeld || REVISION_CONFLICTS.has(result.fault.code)));
+    // Any other error in git is reported, but only after the rollback, which it must not hold up.
+    if (!isIrrelevant && !isRollback(rolledBack)) return result;
+    return evaluation.kind === 'refused' ? { ...evaluation, evaluated: rolledBack } : rolledBack;
+  }
+
+  #findWanted(name: string, snapshot: FleetSnapshot, declared?: EvaluatedStack): Promise<WantedVersion> {
+    return findWantedVersion({ deps: this.#deps, versions: this.#versions }, name, snapshot.revision.commit, declared);
   }
 
   async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<StackEvaluation> {
@@ -149,14 +142,8 @@ export class EffectiveRevisions {
 
   /** Returns the rollback target until a commit ends the rollback, and otherwise `snapshot`. */
   async findEffectiveSnapshot(name: string, snapshot: FleetSnapshot): Promise<FleetSnapshot> {
-    const rollback = this.readRollback(name);
-    const wanted = snapshot.fleet.stacks.get(name);
-    if (!rollback || !wanted) return snapshot;
-    const isUnchanged =
-      rollback.isHeld ||
-      (await this.#versions.compare(name, rollback.revision, snapshot.revision.commit, { areTrusted: true })) ===
-        'same';
-    return isUnchanged ? this.#reader.read(rollback.instead) : snapshot;
+    const wanted = snapshot.fleet.stacks.has(name) ? await this.#findWanted(name, snapshot) : null;
+    return wanted?.decidedBy === 'rollback' ? this.#reader.read(wanted.commit) : snapshot;
   }
 
   /** Returns null if the stack was never deployed, or if its applied revision is missing or cannot be evaluated. */

@@ -3,6 +3,7 @@
 import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { listFailedOneShots } from '../../core/diff/one-shots.ts';
 import { joinsOtherContainers, lacksContainersForDiff } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
@@ -355,6 +356,8 @@ export class StackEvaluator {
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
     const images = dropRecordedUpdates(selection, applied);
+    const isReverting = hasPartialDeploy(attempt, desired.digest, images.updates);
+    const failedOneShots = listFailedOneShots({ applied, desired, images, isReverting }, attempt);
     const input: DiffInput = {
       images,
       desired,
@@ -363,7 +366,8 @@ export class StackEvaluator {
       created: state.stack.createdContainers.get(stack.name) ?? undefined,
       adopt: stack.adopt,
       attempted: attempt !== null,
-      isReverting: hasPartialDeploy(attempt, desired.digest, images.updates),
+      isReverting,
+      failedOneShots,
       declaredServices: stack.declaredServices,
       stopsForOneShots: (service) => renderDeclaration(stack, snapshot).extensions[service]?.stopForOneShots,
       edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),
@@ -383,6 +387,7 @@ export class StackEvaluator {
       ...comparison,
       applied,
       attempt,
+      failedOneShots,
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       rolledBackFrom: null,
       // A copy is itself the rehearsal.

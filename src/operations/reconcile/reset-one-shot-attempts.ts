@@ -12,6 +12,7 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   if (results) rehearsals.put(stack, results);
   endStall(deps, stack, [
     'OneShotFailed',
+    'RollbackFailed',
     'HookFailed',
     'CrashLoop',
     'Unhealthy',

@@ -16,6 +16,7 @@ import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';
+import { isRollback } from './wanted-version.ts';
 
 export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'oneShotAttempts'> {
   readonly nowMs: number;
@@ -25,6 +26,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly isDrift: boolean;
   /** Whether that drift is the work of an unfinished deploy, which git or a rollback has taken back. */
   readonly isRevert?: boolean;
+  /** Whether the deploy carries out a manual or automatic rollback. */
+  readonly isRollback?: boolean;
   readonly changes: number;
   /** Whether an earlier deploy or heal failed or was interrupted. */
   readonly hasAttempt: boolean;
@@ -63,6 +66,7 @@ export function collectStackFacts(
     needsWork: needsWork(evaluated),
     isDrift,
     isRevert: isDrift && attempt !== null && determineDeployOperation(evaluated, attempt) !== 'heal',
+    isRollback: isRollback(evaluated),
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,
     keepsServicesStopped: isUnfixed && attempt.stopped !== undefined && attempt.lastFault === null,
@@ -82,10 +86,7 @@ export function collectStackFacts(
   };
 }
 
-/** A rollback waits for neither a dependency nor a window. */
-const isRollback = (evaluated: EvaluatedStack): boolean =>
-  evaluated.rolledBackFrom !== null && determineDeployOperation(evaluated, evaluated.attempt) === 'rollback';
-
+/** A rollback waits for no window. */
 export function listDeployWindows({ settings }: Dependencies, evaluated: EvaluatedStack): readonly DeployWindow[] {
   const { stack, rolledBackFrom } = evaluated;
   if (isRollback(evaluated)) return [];

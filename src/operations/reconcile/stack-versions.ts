@@ -129,7 +129,7 @@ export class StackVersions {
   }
 }
 
-const concernsCommit = (code: FaultCode): boolean =>
+export const concernsCommit = (code: FaultCode): boolean =>
   !isOutageCode(code) &&
   FAULT_REASONS[code] !== 'SourceUnreachable' &&
   !['COMPOSE_MISSING', 'SECRET_STORE_FAILED', 'OVERLAY_UNAVAILABLE', 'HOST_FILE_UNREADABLE'].includes(code) &&

@@ -18,6 +18,7 @@ import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { assessRunningStack } from './update-health.ts';
+import { isRollback } from './wanted-version.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;
@@ -68,6 +69,7 @@ export function updateStackStatus(
     appliedRevision: applied?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     isManualRollback: evaluated?.rolledBackFrom?.isManual,
+    rollbackTarget: evaluated && isRollback(evaluated) ? evaluated.snapshot.revision.commit : undefined,
     lostData: describeUnplanned(stack, deps.state.stack.storage.get(stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.

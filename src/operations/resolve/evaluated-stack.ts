@@ -27,6 +27,8 @@ export interface EvaluatedStack {
   readonly health: Health;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
+  /** The one-shots whose failure a rollback has got past. */
+  readonly failedOneShots?: readonly string[];
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
   /** Set if the stack's updates are rehearsed first. */

@@ -8,6 +8,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
+import { recordRestoredVersion } from '../deploy/version-history.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
@@ -29,6 +30,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   recordOverlayFiles(journal.ctx.deps, plan);
   const live = await readCurrentFleet(journal.ctx).catch(() => null);
   const declared = live?.fleet.stacks.get(target)?.sourceDigest;
+  recordRestoredVersion(journal.ctx.deps, target);
   // The restore has started the stack, so an earlier manual stop no longer applies.
   store.deleteHold(target, 'stopped', '');
   if (plan.followGit) store.deleteHold(target, 'held', '');

@@ -19,6 +19,8 @@ export interface NewerCommit {
 export interface RunContext {
   readonly signal: AbortSignal;
   readonly newer?: NewerCommit | undefined;
+  /** Whether the deploy goes on if this one-shot fails, so that its retries are not worth a long wait. */
+  readonly mayFail?: ((service: string) => boolean) | undefined;
   note(line: string): void;
 }
 

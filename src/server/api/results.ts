@@ -89,6 +89,7 @@ export interface ApiResults {
   cliGetDeniedTip: ResultOf<App['trust']['checkTip']>;
   cliWait: Condition | null;
   cliWaitForStacks: ResultOf<App['stacks']['wait']>;
+  cliAwaitRollback: ResultOf<App['deployments']['awaitRollback']>;
   cliWaitUntilReady: ReconcileNowResult;
   cliBackUp: ResultOf<App['backups']['create']>;
 }

@@ -125,6 +125,15 @@ export const CLI_ROUTES: readonly Route[] = [
     },
   }),
   defineRoute({
+    id: 'cliAwaitRollback',
+    method: 'GET',
+    path: '/cli/stacks/{id}/rollback',
+    summary: 'Wait until the rollback that was just requested has ended',
+    query: { to: required(text('The full ID of the target commit.', 64)), timeoutMs },
+    ...PROGRESS,
+    handle: ({ app, stack, query, call }) => app.deployments.awaitRollback({ stack, ...query }, call),
+  }),
+  defineRoute({
     id: 'cliBackUp',
     method: 'POST',
     path: '/cli/stacks/{id}/backups',

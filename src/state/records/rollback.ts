@@ -8,7 +8,10 @@ export interface RollbackRecord {
   readonly ownDigest?: string;
   /** The digest of its deploy hooks, because a change to those is a fix too. Absent in older records. */
   readonly hooks?: string;
+  /** Git's newest commit at the time. */
   readonly revision: string;
+  /** The revision that a manual rollback left. `revision` may only have waited. Absent in older records. */
+  readonly from?: string;
   /** The revision that runs instead. */
   readonly instead: string;
   readonly reason: string;

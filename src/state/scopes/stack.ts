@@ -7,6 +7,7 @@ import type { RecordedNetwork } from '../../core/plan/externals.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
+import type { DeployedVersion } from '../../core/state/deployed-versions.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
@@ -52,10 +53,12 @@ export function defineStackScope(store: StateStore) {
     }),
     /** The last mark of a moved stack on its engine, with the reason of its hold. That is null once it is removed. */
     retiredMarks: define<{ readonly id: string; readonly reason: string | null }>('retired-mark/'),
-    /** The deployment before the current one, which is the default target of a rollback. */
+    /** The deployment before the current one, even if a rollback has rejected it. Its images are kept. */
     previous: define<{ readonly revision: string; readonly digest: string; readonly images?: ImagePins }>('previous/', {
       clearOn: ['purge', 'drill-end'],
     }),
+    /** The applied version, and the earlier ones that a rollback can return to. */
+    deployedVersions: define<readonly DeployedVersion[]>('deployed-versions/', { clearOn: ['purge', 'drill-end'] }),
     rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** The rolled back state that was last resumed, and the pull requests that were open then. */
     resumedRollbacks: define<{ readonly digest: string; readonly pullRequests: readonly number[] }>('resumed/', {

@@ -1,7 +1,9 @@
 // The whole pipeline on the simulator: load → resolve → observe → diff → plan → converge → settle → record.
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import { findRollbackTarget, recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
+import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
+import { findRollbackTarget } from '../../../src/operations/deploy/rollback-target.ts';
 import { planPrune } from '../../../src/operations/lifecycle/prune-plan.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { updateStackStatus } from '../../../src/operations/reconcile/update-status.ts';
@@ -142,16 +144,18 @@ describe('converging', () => {
     expect(ready).toMatchObject({ reason: 'RolledBack', revision: snapshot.revision.commit });
   });
 
-  it('rolls back to the previous revision when the applied commit is lost', async () => {
+  it('rolls back further when the commit of the previous version is lost', async () => {
     const sim = await deployed();
     const first = await sim.source.fetch();
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:1') });
     await sim.apply();
     const second = await sim.source.fetch();
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:2') });
+    await sim.apply();
     const newest = await sim.source.fetch();
-    const snapshot = await sim.ctx.reader.read(newest);
-    expect(await findRollbackTarget(sim.ctx, 'shop', snapshot)).toBe(second);
+    const findTarget = async () =>
+      (await findRollbackTarget(sim.ctx, 'shop', await sim.ctx.reader.read(newest), undefined)).commit;
+    expect(await findTarget()).toBe(second);
     sim.crash();
     // A git error does not prove that the commit is lost, and must not select a different target.
     const { commit } = sim.source;
@@ -159,11 +163,10 @@ describe('converging', () => {
       if (id === second) throw new Fault('GIT_OBJECT_MISSING', 'fleet: fatal: out of memory');
       return commit.call(sim.source, id);
     };
-    const again = await sim.ctx.reader.read(newest);
-    await expect(findRollbackTarget(sim.ctx, 'shop', again)).rejects.toThrow('out of memory');
+    await expect(findTarget()).rejects.toThrow('out of memory');
     sim.source.commit = commit;
     sim.source.lose(second);
-    expect(await findRollbackTarget(sim.ctx, 'shop', again)).toBe(first);
+    expect(await findTarget()).toBe(first);
   });
 
   it('a stack whose first deploy never succeeded is pruned when it is removed from git', async () => {

@@ -235,7 +235,7 @@ const OPERATIONS: Record<string, Attempt> = {
 const EXPECTED = `
   deploy: apply            . . .  h h  h  h h  h h  L L  .
   deploy: reconcile        . . .  h h  h  h h  h h  h L  .
-  deploy: rollback         . . .  h h  h  h h  h h  h L  .
+  deploy: rollback         . . .  h h  L  h h  h h  h L  .
   deploy: controller       . . .  h h  h  h h  h h  h h  h
   deploy: planned earlier  . . .  L L  L  L L  U U  L L  L
   heal: apply              . . .  . .  h  h h  h h  L L  .

@@ -22,7 +22,7 @@ interface Props {
 }
 
 const isRolledBack = ({ conditions }: StackStatus): boolean =>
-  findCondition({ conditions }, 'Ready')?.reason === 'RolledBack';
+  ['RolledBack', 'RollbackFailed'].includes(findCondition({ conditions }, 'Ready')?.reason ?? '');
 
 export function ActionButtons({ status, actions }: Props) {
   const isOperator = useMayAct(status.name);
@@ -52,8 +52,7 @@ export function ActionButtons({ status, actions }: Props) {
       >
         Reconcile
       </Button>
-      {/* After a rollback, the previous revision is the one that was just left. */}
-      {applied && !isRolledBack(status) && createButton('rollback', 'Roll back', Undo2)}
+      {applied && createButton('rollback', isRolledBack(status) ? 'Go further back' : 'Roll back', Undo2)}
       {!isSuspended && createButton('suspend', 'Suspend', Pause)}
       {(isSuspended || needsConfirmation) && createButton('resume', 'Resume', Play)}
       {applied && createButton('backup', 'Back up', Archive)}

@@ -36,6 +36,7 @@ const DETAIL_TABS: Partial<Record<Reason, string>> = {
   InvalidSpec: 'diff',
   OutsideWindow: 'diff',
   RolledBack: 'history',
+  RollbackFailed: 'history',
   RehearsalFailed: 'history',
   RehearsalInconclusive: 'history',
 };

@@ -1,11 +1,12 @@
 // `windlass rollback`: deploys an earlier revision of a stack.
 
+import type { RollbackEnd } from '../../../app/deployments/await-rollback.ts';
 import type { RollbackPlan } from '../../../app/deployments/rollback-plan.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import type { Fault } from '../../../core/fault.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, textFlag } from '../../command.ts';
+import { type Command, durationFlag, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
@@ -16,7 +17,7 @@ export const command: Command = {
   path: ['rollback'],
   summary: 'roll a stack back to its previous revision',
   details:
-    'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until a commit changes the stack. It needs no git server, and ignores deploy windows.',
+    'Returns to the version before the one that runs, or after a failed deploy to the last good one. A second rollback goes further back. The rollback lasts until a commit changes the stack. It needs no git server, and ignores deploy windows. If a controller runs, the command waits for its result.',
   usage: 'STACK',
   example: 'windlass rollback shop --yes',
   arity: [1, 1],
@@ -25,6 +26,8 @@ export const command: Command = {
   flags: {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (7 to 40 hex digits)' },
     hold: { type: 'boolean', help: 'deploy no commit until `windlass resume`' },
+    'no-wait': { type: 'boolean', help: 'do not wait until the controller has rolled the stack back' },
+    timeout: { type: 'string', value: '15m', help: 'how long to wait for the controller' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     verbose: VERBOSE_FLAG,
   },
@@ -33,6 +36,9 @@ export const command: Command = {
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{7,40}$/.test(target))
       throw new UsageError(`--to takes a commit id of 7 to 40 hex digits, not ${target}`);
+    if (flags['no-wait'] && flags['timeout'] !== undefined)
+      throw new UsageError('--timeout has no effect with --no-wait');
+    const timeoutMs = durationFlag(flags, 'timeout', 15 * 60_000);
     const app = await openServices('state');
     let plan: RollbackPlan | undefined;
     const { result, details } = await app.deployments.rollback(
@@ -51,6 +57,7 @@ export const command: Command = {
           io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
           const painter = io.stderrPainter;
           io.log([...paintDiff(painter, formatStackDiff(diff)), ...formatPhases(painter, hooks)].join('\n'));
+          if (shown.replacesRestore) io.log('this replaces the restored version; the restored data stays');
           if (shown.closedWindow) io.log(`${shown.closedWindow}; the rollback goes ahead`);
         },
       },
@@ -63,10 +70,27 @@ export const command: Command = {
     const failures = details?.failures ?? new Map<string, Fault>();
     for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
     const [first] = failures.values();
-    if (first) return toExitCode(first);
+    if (first) {
+      io.log(`the rollback of ${stack} to ${commit.slice(0, 12)} failed`);
+      return toExitCode(first);
+    }
     const hold = details === null ? plan?.hold : details.hold;
-    if (hold) io.log(`${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``);
-    else if (details === null)
+    if (hold) {
+      io.log(`${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``);
+      return EXIT.done;
+    }
+    const awaitEnd = async (): Promise<RollbackEnd> => {
+      if (details !== null || plan?.isInPlace) return { outcome: 'succeeded' };
+      return flags['no-wait']
+        ? { outcome: 'queued' }
+        : app.deployments.awaitRollback({ stack, to: commit, timeoutMs }, call);
+    };
+    const ended = await awaitEnd();
+    if ('message' in ended) {
+      io.log(`${stack}: ${oneLine(ended.message)}; run \`windlass get ${stack}\` for its state`);
+      return EXIT.failed;
+    }
+    if (ended.outcome === 'queued')
       io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
     else io.log(`${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`);
     return EXIT.done;

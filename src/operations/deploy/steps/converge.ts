@@ -13,6 +13,7 @@ import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { excuseFailedOneShots, mayFail } from '../failed-one-shots.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
 
 /**
@@ -59,6 +60,23 @@ export async function beginChanges(
   expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
 }
 
+/** Returns false if a one-shot has ended the changes early, with a failure that the deploy gets past. */
+async function applyChanges(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<boolean> {
+  try {
+    await run.ctx.runtimeFor(evaluated.stack).apply(evaluated, {
+      ...ctx,
+      newer: trackNewerCommit(run, evaluated, ctx),
+      mayFail: (service) => mayFail(run.deps, evaluated, service),
+    });
+    return true;
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code !== 'ONE_SHOT_FAILED') throw error;
+    const problem = { service: String(error.data['service']), code: error.code, message: error.message };
+    if (await excuseFailedOneShots(run.ctx, evaluated, [problem], ctx)) return false;
+    throw error;
+  }
+}
+
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
   const { store, state } = run.deps;
   const hasOwnerCorrections = (evaluated: EvaluatedStack): boolean =>
@@ -82,20 +100,21 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         run.worker?.acquire(signal),
       );
       try {
+        let hasBegun = false;
         for (let round = 1; ; round++) {
-          const fresh = round > 1 || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack));
+          const fresh = hasBegun || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack));
           const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack);
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
-          if (round === 1) await beginChanges(run, ctx, evaluated, changes);
+          if (!hasBegun) await beginChanges(run, ctx, evaluated, changes);
+          hasBegun = true;
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
-          await run.ctx
-            .runtimeFor(evaluated.stack)
-            .apply(
-              { ...evaluated, diff: { ...evaluated.diff, changes } },
-              { ...ctx, newer: trackNewerCommit(run, evaluated, ctx) },
-            );
+          if (!(await applyChanges(run, ctx, { ...evaluated, diff: { ...evaluated.diff, changes } }))) {
+            // The changes behind the one-shot are all still to be made, so this round does not count.
+            round--;
+            continue;
+          }
           // What follows only verifies the result and makes small repairs, so the next stack can start.
           run.scheduler.releaseWorker(payload.stack);
           state.stack.editedFiles.delete(payload.stack);

@@ -21,6 +21,7 @@ import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { endRollback } from '../rollback-end.ts';
+import { keepDeployedVersions, recordDeployedVersion } from '../version-history.ts';
 import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
@@ -48,6 +49,7 @@ export function buildAppliedRecord(
     imageIds: Object.fromEntries(desired.services.map((service) => [service.name, images[service.name]?.id ?? ''])),
     images,
     roles,
+    ...(evaluated.failedOneShots?.length ? { failedOneShots: evaluated.failedOneShots } : {}),
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
     ...describeDeployedJobs(evaluated, before, run.deps.clock.nowMs()),
@@ -76,6 +78,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
         before !== null &&
         (before.desired.digest !== evaluated.resolved.desired.digest || hasImageUpdates(evaluated.images));
       recordUnpinnedImages(run.deps, evaluated, isNewVersion);
+      keepDeployedVersions(run.deps, payload.stack);
       if (isNewVersion) {
         await source.pin(`stack-${payload.stack}-previous`, before.revision);
         state.stack.previous.put(payload.stack, {
@@ -101,6 +104,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       }
       const after = buildAppliedRecord(run, evaluated, health.roles);
       if (before) await warnAboutHiddenFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { before, after }, ctx);
+      await recordDeployedVersion(run.deps, after, isNewVersion);
       store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;

@@ -12,6 +12,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { formatHealthCheck } from '../../runtime/health-check-output.ts';
 import { confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
+import { excuseFailedOneShots } from '../failed-one-shots.ts';
 import { sortByCause } from '../failure-log.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
@@ -65,6 +66,8 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (await runtime.continueRollout?.(evaluated, ctx)) continue;
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
+        if (health.state === 'failed' && (await excuseFailedOneShots(run.ctx, evaluated, health.problems, ctx)))
+          continue;
         if (health.state === 'failed') throw await createHealthFault(run, evaluated, health.problems);
         if ((health.progress ?? 0) > progress) {
           progress = health.progress ?? 0;

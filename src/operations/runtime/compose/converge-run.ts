@@ -26,6 +26,7 @@ export class ConvergeRun {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly newer: RunContext['newer'];
+  readonly mayFail: RunContext['mayFail'];
   readonly note: RunContext['note'];
   readonly stopSettings: StopSettings;
   readonly #observer: EngineObserver;
@@ -40,6 +41,7 @@ export class ConvergeRun {
     this.timeoutMs = evaluated.stack.timeoutMs ?? deps.settings.timeoutMs;
     this.signal = ctx.signal;
     this.newer = ctx.newer;
+    this.mayFail = ctx.mayFail;
     this.note = (line) => ctx.note(line);
     this.stopSettings = {
       desired: this.desired,

@@ -26,7 +26,7 @@ export class SettleWatch {
     this.#untouched = untouched;
   }
 
-  assess({ resolved: { desired }, index, applied }: EvaluatedStack): Health {
+  assess({ resolved: { desired }, index, applied, failedOneShots }: EvaluatedStack): Health {
     const containers = listProjectContainers(index, desired.project);
     const nowMs = this.#clock.nowMs();
     const recovering = this.#listRecovering(desired, containers, nowMs);
@@ -38,7 +38,7 @@ export class SettleWatch {
       restarts.set(id, detail.restartCount - earlier);
       this.#earlierRestarts.set(id, recovering.has(id) ? detail.restartCount : earlier);
     }
-    const health = assessHealth(desired, containers, applied, restarts, recovering);
+    const health = assessHealth(desired, containers, applied, restarts, recovering, failedOneShots);
     // If no heal brings a removed container back, the deploy has to fail, so that its retry does.
     const removed = health.problems.filter(({ containerId }) => containerId === null);
     this.#missingSinceMs = removed.length === 0 ? null : (this.#missingSinceMs ?? nowMs);

@@ -12,6 +12,9 @@ export const POLL_MS = 200;
 /** How long a one-shot may keep failing and restarting while other services are stopped for it. */
 const MAX_RESTARTING_MS = 60_000;
 
+/** How often a one-shot is restarted before a rollback goes on without it. */
+const MAX_ROLLBACK_RESTARTS = 3;
+
 const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' || state === 'dead';
 
 export async function createContainerFault(
@@ -47,7 +50,9 @@ export async function waitUntilCompleted(run: ConvergeRun, service: string): Pro
     if (failed) throw await createContainerFault(run, 'ONE_SHOT_FAILED', failed, `exited with code ${failed.exitCode}`);
     const running = containers.find((container) => !hasExited(container));
     if (!running) return;
-    if (running.state === 'restarting' && run.deps.clock.nowMs() >= deadlineMs)
+    const isRepeated = running.state === 'restarting' && (running.detail?.restartCount ?? 0) >= MAX_ROLLBACK_RESTARTS;
+    const holdsUpRollback = isRepeated && run.mayFail?.(service);
+    if (holdsUpRollback || (running.state === 'restarting' && run.deps.clock.nowMs() >= deadlineMs))
       throw await createContainerFault(run, 'ONE_SHOT_FAILED', running, 'is in a restart loop');
     if (run.newer?.signal.aborted && !(await mustFinish(run, running))) throw createSupersededFault();
     await run.deps.clock.sleep(POLL_MS, run.signal);

@@ -1,0 +1,85 @@
+// Waits until the controller has carried out a rollback, so that the command can report how it ended.
+
+import { findCondition } from '../../core/status/condition.ts';
+import { formatAge, shortenRevision } from '../../core/status/format-condition.ts';
+import { isFailure } from '../../core/status/status-events.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
+import { readRollback } from '../../operations/reconcile/wanted-version.ts';
+import { listOutermostRuns } from '../../state/live-runs.ts';
+import type { Call, StackInput } from '../call.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import { findController } from '../system/controller-link.ts';
+import { followSteps } from '../system/deploy-steps.ts';
+
+const POLL_MS = 100;
+const MAX_SEARCHED_RUNS = 20;
+/** How long the controller may take to store the status after a run. */
+const STATUS_DELAY_MS = 5_000;
+
+export interface AwaitRollbackInput extends StackInput {
+  /** The full ID of the target commit. */
+  readonly to: string;
+  readonly timeoutMs: number;
+}
+
+export type RollbackEnd =
+  | { readonly outcome: 'succeeded' }
+  /** No controller reports on the rollback. One that starts finds it in its first pass. */
+  | { readonly outcome: 'queued' }
+  /** `unfinished` means that the wait has ended, but the rollback may still succeed. */
+  | { readonly outcome: 'failed' | 'unfinished'; readonly message: string };
+
+export async function awaitRollback(
+  ctx: OperationContext,
+  { stack, to, timeoutMs }: AwaitRollbackInput,
+  { stop, note }: Call,
+): Promise<RollbackEnd> {
+  const { deps } = ctx;
+  await requireStack(ctx, stack);
+  if (!findController(ctx)) return { outcome: 'queued' };
+  // The record of a rollback that only changes images is gone as soon as it has succeeded.
+  const askedAtMs = readRollback(deps, stack)?.request?.atMs ?? 0;
+  const deadlineMs = deps.clock.nowMs() + timeoutMs;
+  const listNewSteps = followSteps(deps, [stack]);
+  const subject = `the rollback to ${shortenRevision(to)}`;
+  for (let shown = ''; ; await deps.clock.sleep(POLL_MS, stop)) {
+    const end = judgeRollback(ctx, stack, to, askedAtMs);
+    for (const { line } of listNewSteps()) note(`${stack}: ${line}`);
+    if (end) return end;
+    if (!findController(ctx))
+      return { outcome: 'unfinished', message: `the controller has stopped; it finishes ${subject} at its next start` };
+    if (deps.clock.nowMs() >= deadlineMs)
+      return { outcome: 'unfinished', message: `${subject} has not ended after ${formatAge(timeoutMs)}, and goes on` };
+    const ready = findCondition(deps.store.conditions(stack), 'Ready');
+    const isBlocked = ready && ready.status !== 'True' && !isFailure(ready) && ready.sinceMs >= askedAtMs;
+    if (isBlocked && ready.reason !== 'Progressing' && ready.message !== shown) note(`${stack}: ${ready.message}`);
+    if (isBlocked) shown = ready.message;
+  }
+}
+
+/** Returns null while the rollback is under way. */
+function judgeRollback({ deps }: OperationContext, stack: string, to: string, askedAtMs: number): RollbackEnd | null {
+  const { store, state } = deps;
+  const subject = `the rollback to ${shortenRevision(to)}`;
+  const [latest] = listOutermostRuns(store, stack);
+  const run = store
+    .runs({ stack, limit: MAX_SEARCHED_RUNS })
+    .find(({ operation, revision }) => revision === to && ['rollback', 'deploy', 'heal'].includes(operation));
+  if (run?.outcome === 'running') return null;
+  const ended = run && run.endedAtMs > askedAtMs ? run : undefined;
+  const ready = findCondition(store.conditions(stack), 'Ready');
+  const isAnswered = state.controller.pendingRetries.get(stack) === null;
+  // The status follows the run, and a command that comes next should find it up to date.
+  const isReported = isAnswered && ready?.reason !== 'Progressing';
+  if (ended && !isReported && deps.clock.nowMs() - ended.endedAtMs < STATUS_DELAY_MS) return null;
+  if (ended?.outcome === 'succeeded') return { outcome: 'succeeded' };
+  if (ended?.outcome === 'failed') return { outcome: 'failed', message: `${subject} failed: ${ended.message}` };
+  const isOvertaken = latest?.operation === 'deploy' && latest.revision !== to && latest.startedAtMs > askedAtMs;
+  if (isOvertaken || readRollback(deps, stack)?.instead !== to)
+    return { outcome: 'failed', message: `a newer commit or command has replaced ${subject}` };
+  const [hold] = listVisibleHolds(deps, stack).filter(({ service }) => service === '');
+  if (hold) return { outcome: 'unfinished', message: `${subject} waits, because the stack is now ${hold.kind}` };
+  // A target that is refused starts no run.
+  return ready?.reason === 'RollbackFailed' && isAnswered ? { outcome: 'failed', message: ready.message } : null;
+}

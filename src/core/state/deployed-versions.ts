@@ -1,0 +1,48 @@
+// The list of the versions that a stack can be rolled back to. It starts with the applied version, and goes back in time.
+import { haveSameImages, type ImagePins } from './image-pin.ts';
+
+export interface DeployedVersion {
+  readonly revision: string;
+  /** The digest of the desired state. */
+  readonly digest: string;
+  /** Absent if only the run history knows the version. */
+  readonly images?: ImagePins;
+  /** The services that had completed at the end of the deploy. */
+  readonly completed?: readonly string[];
+}
+
+const MAX_VERSIONS = 10;
+
+export const isSameVersion = (left: DeployedVersion, right: DeployedVersion): boolean =>
+  left.digest === right.digest && (!left.images || !right.images || haveSameImages(left.images, right.images));
+
+export function addVersion(versions: readonly DeployedVersion[], added: DeployedVersion): readonly DeployedVersion[] {
+  const [newest, ...older] = versions;
+  return [added, ...(newest && isSameVersion(newest, added) ? older : versions)].slice(0, MAX_VERSIONS);
+}
+
+/** Returns -1 if the list lacks the version. An image may have been rebuilt since its deploy, and a secret changed. */
+export function findVersionIndex(versions: readonly DeployedVersion[], wanted: DeployedVersion): number {
+  const indexes = [
+    versions.findIndex((version) => isSameVersion(version, wanted)),
+    versions.findIndex(({ digest }) => digest === wanted.digest),
+    versions.findIndex(({ revision }) => revision === wanted.revision),
+  ];
+  return indexes.find((index) => index >= 0) ?? -1;
+}
+
+/** Drops the versions before `index` as rejected, also where they were deployed once more further back. */
+export function rejectNewerVersions(versions: readonly DeployedVersion[], index: number): readonly DeployedVersion[] {
+  const rejected = versions.slice(0, index);
+  const isRejected = (version: DeployedVersion): boolean => rejected.some((other) => isSameVersion(other, version));
+  return versions.slice(index).filter((version, position) => position === 0 || !isRejected(version));
+}
+
+/** Returns the list after the stack has gone back to `target`, or null if the list lacks that version. */
+export function returnToVersion(
+  versions: readonly DeployedVersion[],
+  target: DeployedVersion,
+): readonly DeployedVersion[] | null {
+  const index = findVersionIndex(versions, target);
+  return index < 0 ? null : [target, ...rejectNewerVersions(versions, index).slice(1)];
+}

@@ -1,0 +1,71 @@
+// Lets a rollback get past the one-shots of its target. They run again, because they may copy assets. But an old
+// migration tool usually refuses a newer schema, and that must not keep the old version down.
+
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import { Fault } from '../../core/fault.ts';
+import type { HealthProblem } from '../../core/status/health.ts';
+import type { StepContext } from '../../engine/step.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { findDeployedVersion } from './version-history.ts';
+
+/** Lists the one-shots that have completed in an earlier deploy of the evaluated version. */
+function listProvenOneShots(deps: Dependencies, { name, snapshot, resolved }: EvaluatedStack): readonly string[] {
+  const { digest, services } = resolved.desired;
+  const version = findDeployedVersion(deps, name, { revision: snapshot.revision.commit, digest });
+  if (!version) return [];
+  return services
+    .filter((service) => service.oneShot ?? version.completed?.includes(service.name))
+    .map(({ name }) => name);
+}
+
+/** Whether the running deploy goes on if this service fails. */
+export const mayFail = (deps: Dependencies, evaluated: EvaluatedStack, service: string): boolean =>
+  evaluated.rolledBackFrom !== null &&
+  deps.store.attempt(evaluated.name)?.operation === 'rollback' &&
+  listProvenOneShots(deps, evaluated).includes(service);
+
+/** Records and reports the failures that the deploy gets past. Returns whether there were any, so that it looks again. */
+export async function excuseFailedOneShots(
+  parent: OperationContext,
+  evaluated: EvaluatedStack,
+  problems: readonly Pick<HealthProblem, 'service' | 'code' | 'message'>[],
+  step: Pick<StepContext, 'note' | 'signal'>,
+): Promise<boolean> {
+  const { deps, observer } = parent.forStack(evaluated.stack);
+  const { name: stack, snapshot, resolved } = evaluated;
+  let hasExcused = false;
+  for (const { service, code, message } of problems) {
+    const attempt = deps.store.attempt(stack);
+    const hasFailed = code === 'ONE_SHOT_FAILED' || code === 'SERVICE_CRASHED';
+    if (!attempt || !hasFailed || attempt.failedOneShots?.includes(service) || !mayFail(deps, evaluated, service))
+      continue;
+    // A restart policy would otherwise repeat the one-shot for ever.
+    const index = await observer.observeStacks([resolved.desired]);
+    for (const container of listProjectContainers(index, resolved.desired.project))
+      if (container.service === service && RUNNING.has(container.state))
+        await deps.engine.stop(container.id, step.signal);
+    deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
+    const warning = `${deps.redact(message)}; the rollback goes on, because this one-shot has completed for that version before`;
+    const revision = snapshot.revision.commit;
+    step.note(`warning: ${warning}`);
+    publishEvent(deps, { stack, level: 'warning', reason: 'OneShotFailed', message: warning, revision });
+    hasExcused = true;
+  }
+  return hasExcused;
+}
+
+/** A revert in git is a deploy like any other, so its one-shots must succeed. The operator needs to know the way out. */
+export function withRollbackHint(deps: Dependencies, evaluated: EvaluatedStack | undefined, fault: Fault): Fault {
+  if (fault.code !== 'ONE_SHOT_FAILED' || !evaluated || evaluated.rolledBackFrom) return fault;
+  const { name, resolved, images } = evaluated;
+  const operation = deps.store.attempt(name)?.operation;
+  const isRevert = operation === 'rollback' || (operation === 'update' && Object.keys(images.updates).length === 0);
+  const version = isRevert && findDeployedVersion(deps, name, { revision: '', digest: resolved.desired.digest });
+  if (!version) return fault;
+  const command = `windlass rollback ${name} --to ${version.revision.slice(0, 12)}`;
+  const message = `${fault.message.trimEnd()}; this version has run before, so \`${command}\` gets past its one-shot`;
+  return new Fault(fault.code, message, { data: fault.data, cause: fault });
+}

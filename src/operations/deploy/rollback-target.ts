@@ -1,0 +1,132 @@
+// Chooses the version that a manual rollback returns to. It goes back from what runs, whatever git has since.
+
+import { Fault } from '../../core/fault.ts';
+import { listOwedPhases } from '../../core/hook/owed-phases.ts';
+import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import type { Applied, Attempt } from '../../core/state/applied.ts';
+import { type DeployedVersion, isSameVersion, rejectNewerVersions } from '../../core/state/deployed-versions.ts';
+import { findCondition } from '../../core/status/condition.ts';
+import { isGateCode } from '../../core/status/limited-attempts.ts';
+import { isInInventory } from '../../state/inventory.ts';
+import type { OperationContext } from '../context.ts';
+import { isCommitLost } from '../hooks/load-revision.ts';
+import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
+import { digestInputs } from '../reconcile/stack-versions.ts';
+import { readRollback } from '../reconcile/wanted-version.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { listDeployedVersions, toDeployedVersion } from './version-history.ts';
+
+export interface RollbackTarget {
+  /** The revision that the rollback leaves. */
+  readonly from: string;
+  readonly commit: string;
+  /** The deploy to return to, with its images. Absent if the deployed images or the tags apply. */
+  readonly version?: DeployedVersion | undefined;
+}
+
+/** Whether the deploy has neither run a hook nor changed a container, as after a failed pull or build. */
+export const hasChangedNothing = (attempt: Attempt | null, code = attempt?.lastFault?.code): boolean =>
+  !attempt?.touched && listOwedPhases(attempt).length === 0 && code !== 'HOOK_FAILED';
+
+/** `newest` is git's newest commit. Without `to`, it throws NOT_FOUND if there is no version to return to. */
+export async function findRollbackTarget(
+  ctx: OperationContext,
+  stack: string,
+  newest: FleetSnapshot,
+  to: string | undefined,
+): Promise<RollbackTarget> {
+  const { store, state, source } = ctx.deps;
+  const applied = store.applied(stack);
+  const stored = store.attempt(stack);
+  const attempt = stored && isUnderWay(ctx, stored, newest) ? stored : null;
+  const candidates = applied ? await listCandidates(ctx, applied, attempt) : [];
+  const leaving = (commit: string): string =>
+    [attempt?.revision, applied?.revision].find((revision) => revision && revision !== commit) ??
+    newest.revision.commit;
+  if (to !== undefined) {
+    const commit = (await source.commit(to)).id;
+    const current = applied && stored ? toDeployedVersion(applied) : null;
+    const others = commit === applied?.revision ? [current] : [state.stack.previous.get(stack)];
+    const version = [...candidates, ...others].find((other) => other?.revision === commit) ?? undefined;
+    return { from: leaving(commit), commit, version };
+  }
+  const [version] = candidates;
+  if (version) return { from: leaving(version.revision), commit: version.revision, version };
+  if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
+  const problem = state.stack.previous.get(stack)
+    ? 'has no earlier version left to return to'
+    : 'was deployed only once';
+  throw new Fault('NOT_FOUND', `stack ${stack} ${problem}; choose a commit with --to`);
+}
+
+/**
+ * Whether the attempt is the release that the operator wants to take back. An update that a rehearsal or a database
+ * upgrade keeps out only waits. One that fails before it changes anything cannot be why the running services fail.
+ */
+function isUnderWay({ deps }: OperationContext, attempt: Attempt, { fleet }: FleetSnapshot): boolean {
+  const { stack, operation, lastFault } = attempt;
+  if (operation === 'heal' || operation === 'restore') return false;
+  if (!hasChangedNothing(attempt)) return true;
+  if (operation === 'rollback') return false;
+  if (findCondition(deps.store.conditions(stack), 'Healthy')?.status === 'False') return false;
+  if (lastFault) return !isGateCode(lastFault.code) && lastFault.code !== 'UPGRADE_REQUIRED';
+  const declared = fleet.stacks.get(stack);
+  return !declared || !findStackSafeguards(deps.state, declared)?.rehearsal;
+}
+
+/** Lists the versions that the rollback can return to, the default target first. */
+async function listCandidates(
+  ctx: OperationContext,
+  applied: Applied,
+  attempt: Attempt | null,
+): Promise<readonly DeployedVersion[]> {
+  const { stack } = applied;
+  const versions = listDeployedVersions(ctx.deps, stack);
+  const current = toDeployedVersion(applied);
+  if (!attempt) return listOlderVersions(ctx, stack, versions, 0);
+  const isRecordedRollback =
+    attempt.operation === 'rollback' && readRollback(ctx.deps, stack)?.instead === attempt.revision;
+  if (isRecordedRollback) {
+    const index = versions.findIndex(({ revision }) => revision === attempt.revision);
+    const same = versions[index] ?? { revision: attempt.revision, digest: attempt.digest };
+    const older = await listOlderVersions(ctx, stack, versions, Math.max(0, index));
+    // A rollback that is still on its first try may yet succeed, so asking again does not go past it.
+    const hasFailed = attempt.lastFault !== null || attempt.count > 1;
+    return hasFailed && attempt.touched ? [...older, same] : [same, ...older];
+  }
+  const older = await listOlderVersions(ctx, stack, versions, 0);
+  // Git has already gone back, and only the old version's one-shot is in the way.
+  const isStuckRevert = attempt.lastFault?.code === 'ONE_SHOT_FAILED' && attempt.digest !== current.digest;
+  const reverted = isStuckRevert ? older.filter(({ digest }) => digest === attempt.digest) : [];
+  const isLost = (await readInputs(ctx, stack, current)) === null;
+  return [...reverted, ...(isLost ? [] : [current]), ...older];
+}
+
+/** Leaves out the versions whose commit is lost, and those that would deploy the same as the version at `index`. */
+async function listOlderVersions(
+  ctx: OperationContext,
+  stack: string,
+  versions: readonly DeployedVersion[],
+  index: number,
+): Promise<readonly DeployedVersion[]> {
+  const [left, ...older] = rejectNewerVersions(versions, index);
+  if (!left) return [];
+  const leftInputs = await readInputs(ctx, stack, left);
+  for (const [position, version] of older.entries()) {
+    const inputs = await readInputs(ctx, stack, version);
+    // A rollback does not bring back a secret or host file, so a version that differs only in one is no step back.
+    const isSame = version.digest === left.digest ? isSameVersion(version, left) : inputs === leftInputs;
+    if (inputs !== null && !isSame) return older.slice(position);
+  }
+  return [];
+}
+
+/** Returns null if the commit is lost, as after a force push. Another error of git must not select another target. */
+async function readInputs(ctx: OperationContext, stack: string, { revision }: DeployedVersion): Promise<string | null> {
+  try {
+    return digestInputs(await ctx.versions.readFleet(revision), stack);
+  } catch (error) {
+    if (isCommitLost(error, revision)) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,130 @@
+// Keeps the list of the versions that a stack can be rolled back to. A rollback or restore removes the versions that it
+// leaves, so that a later rollback does not return to one of them.
+
+import { ignoreFault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import {
+  addVersion,
+  type DeployedVersion,
+  findVersionIndex,
+  rejectNewerVersions,
+  returnToVersion,
+} from '../../core/state/deployed-versions.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { deleteRollback, readRollback } from '../reconcile/wanted-version.ts';
+
+const MAX_SEARCHED_RUNS = 200;
+
+export const toDeployedVersion = ({ revision, desired, images, roles }: Applied): DeployedVersion => ({
+  revision,
+  digest: desired.digest,
+  ...(images && { images }),
+  completed: Object.keys(roles).filter((service) => roles[service] === 'completed'),
+});
+
+/** The applied version comes first. The list is empty for a stack that was never deployed. */
+export function listDeployedVersions(deps: Dependencies, stack: string): readonly DeployedVersion[] {
+  const applied = deps.store.applied(stack);
+  return applied ? (deps.state.stack.deployedVersions.get(stack) ?? rebuildVersions(deps, applied)) : [];
+}
+
+/** Also finds a version that was rejected, or that is too old for the list. */
+export function findDeployedVersion(
+  deps: Dependencies,
+  stack: string,
+  wanted: Pick<DeployedVersion, 'revision' | 'digest'>,
+): DeployedVersion | undefined {
+  const previous = deps.state.stack.previous.get(stack);
+  const known = [...listDeployedVersions(deps, stack), ...(previous ? [previous] : []), ...listDeploys(deps, stack)];
+  return known[findVersionIndex(known, wanted)];
+}
+
+/** Call this before the stack's previous version is overwritten, from which a missing list is rebuilt. */
+export function keepDeployedVersions(deps: Dependencies, stack: string): void {
+  const { deployedVersions } = deps.state.stack;
+  const applied = deployedVersions.get(stack) ? null : deps.store.applied(stack);
+  if (applied) deployedVersions.put(stack, rebuildVersions(deps, applied));
+}
+
+/** Call this before `after` is stored as the applied record, and while its attempt still exists. */
+export async function recordDeployedVersion(deps: Dependencies, after: Applied, isNewVersion: boolean): Promise<void> {
+  const { stack } = after;
+  const operation = deps.store.attempt(stack)?.operation;
+  const versions = listDeployedVersions(deps, stack);
+  const version = toDeployedVersion(after);
+  let next: readonly DeployedVersion[];
+  // A restore can still be undone after its deploy, so it changes the list only when it has finished.
+  if (operation === 'restore' && versions.length > 0) next = versions;
+  else if (!isNewVersion || operation === 'heal')
+    next = returnToVersion(versions, version) ?? [version, ...versions.slice(1)];
+  else if (operation === 'rollback')
+    next = returnToVersion(versions, version) ?? [version, ...(await listAncestors(deps, versions, version.revision))];
+  else next = addVersion(withoutRejected(deps, stack, versions), version);
+  const { deployedVersions } = deps.state.stack;
+  if (JSON.stringify(next) !== JSON.stringify(deployedVersions.get(stack))) deployedVersions.put(stack, next);
+}
+
+/** A finished restore is the newest decision about the stack's version, so it replaces a rollback. */
+export function recordRestoredVersion(deps: Dependencies, stack: string): void {
+  deleteRollback(deps.state, stack);
+  const applied = deps.store.applied(stack);
+  if (!applied) return;
+  const version = toDeployedVersion(applied);
+  deps.state.stack.deployedVersions.put(
+    stack,
+    returnToVersion(listDeployedVersions(deps, stack), version) ?? [version],
+  );
+}
+
+/** A fix may arrive before a rollback has succeeded, and the version that the rollback was leaving stays rejected. */
+function withoutRejected(
+  deps: Dependencies,
+  stack: string,
+  versions: readonly DeployedVersion[],
+): readonly DeployedVersion[] {
+  const target = readRollback(deps, stack)?.instead;
+  const index = versions.findIndex(({ revision }) => revision === target);
+  return index > 0 && versions[0]?.revision === readRollback(deps, stack)?.from
+    ? rejectNewerVersions(versions, index)
+    : versions;
+}
+
+async function listAncestors(
+  { source }: Dependencies,
+  versions: readonly DeployedVersion[],
+  commit: string,
+): Promise<readonly DeployedVersion[]> {
+  const older: DeployedVersion[] = [];
+  for (const version of versions.slice(1))
+    if (await source.descends(commit, version.revision).catch(ignoreFault)) older.push(version);
+  return older;
+}
+
+/** Lists the successful runs that may have changed the version, newest first. */
+const listDeploys = ({ store }: Dependencies, stack: string): readonly RunRecord[] =>
+  store
+    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
+    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore');
+
+/** Earlier releases stored only the previous version, even if it was rejected. The run history tells the rest. */
+function rebuildVersions(deps: Dependencies, applied: Applied): readonly DeployedVersion[] {
+  const { stack, desired } = applied;
+  const { previous: stored, rollbacks, rejectedImages } = deps.state.stack;
+  const runs = listDeploys(deps, stack);
+  let versions: readonly DeployedVersion[] = [];
+  for (const { operation, revision, digest } of runs.toReversed()) {
+    const version = { revision, digest };
+    versions =
+      operation === 'deploy' ? addVersion(versions, version) : (returnToVersion(versions, version) ?? [version]);
+  }
+  const older = versions[0]?.digest === desired.digest ? versions.slice(1) : versions;
+  const previous = stored.get(stack);
+  if (!previous) return [toDeployedVersion(applied), ...older];
+  const hasDigest = ({ digest }: DeployedVersion): boolean => digest === previous.digest;
+  const isRejected =
+    previous.digest === desired.digest
+      ? Object.values(previous.images ?? {}).some(({ id }) => rejectedImages.get(stack)?.includes(id))
+      : rollbacks.get(stack)?.digest === previous.digest || (runs.some(hasDigest) && !older.some(hasDigest));
+  return [toDeployedVersion(applied), ...(isRejected ? older : addVersion(older, previous))];
+}

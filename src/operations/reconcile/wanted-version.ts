@@ -1,0 +1,75 @@
+// Answers which version of a stack should run, and why. A commit, a rollback and a restore each decide that, and the
+// newest decision wins.
+
+import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
+import type { State } from '../../state/state.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { determineDeployOperation } from '../hooks/due-phases.ts';
+import { digestDeployHooks } from '../hooks/hooks-digest.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { isRestoredHold } from './request-holds.ts';
+import type { StackVersions } from './stack-versions.ts';
+
+export type WantedVersion =
+  | { readonly decidedBy: 'git'; readonly commit: string }
+  | { readonly decidedBy: 'rollback'; readonly commit: string; readonly rollback: RollbackRecord }
+  /** The restore's hold keeps git's version out until a commit changes the stack or the operator resumes it. */
+  | { readonly decidedBy: 'restore'; readonly commit: string; readonly hold: Hold };
+
+type StoredState = Pick<Dependencies, 'store' | 'state'>;
+
+/**
+ * `commit` is the newest one of git, and `declared` evaluates the stack at that commit. A new secret or host file can
+ * end a rollback too, which only the evaluation shows.
+ */
+export async function findWantedVersion(
+  { deps, versions }: { readonly deps: StoredState; readonly versions: StackVersions },
+  stack: string,
+  commit: string,
+  declared?: EvaluatedStack,
+): Promise<WantedVersion> {
+  const hold = findRestoredHold(deps, stack);
+  const rollback = readRollback(deps, stack);
+  if (hold && !rollback) return { decidedBy: 'restore', commit: deps.store.applied(stack)?.revision ?? commit, hold };
+  const fromGit = { decidedBy: 'git', commit } as const;
+  if (!rollback) return fromGit;
+  const rolledBack = { decidedBy: 'rollback', commit: rollback.instead, rollback } as const;
+  if (rollback.isHeld || (declared && isRejectedBy(rollback, declared))) return rolledBack;
+  if (declared && !isSameState(rollback, declared)) return fromGit;
+  const comparison = await versions.compare(stack, rollback.revision, commit, { areTrusted: true });
+  // The state is the rejected one, and the stored digest of the hooks may cover files that they do not read.
+  if (declared) return comparison === 'changed' ? fromGit : rolledBack;
+  // A commit that cannot be deployed must not leave a rollback half done.
+  const isUnfinished = deps.store.attempt(stack)?.operation === 'rollback';
+  return comparison === 'same' || (comparison === 'broken' && isUnfinished) ? rolledBack : fromGit;
+}
+
+export const findRestoredHold = ({ store }: StoredState, stack: string): Hold | undefined =>
+  store.holds(stack).find(isRestoredHold);
+
+/** Returns the stack's rollback, unless a later restore has replaced it. Earlier releases kept both records. */
+export function readRollback(deps: StoredState, stack: string): RollbackRecord | null {
+  const rollback = deps.state.stack.rollbacks.get(stack);
+  const hold = rollback && findRestoredHold(deps, stack);
+  return !hold || (rollback.request?.atMs ?? 0) > hold.sinceMs ? rollback : null;
+}
+
+export function deleteRollback(state: State, stack: string): void {
+  state.stack.rollbacks.delete(stack);
+  state.stack.resumedRollbacks.delete(stack);
+}
+
+/** Whether a deploy of this evaluation carries out a manual or automatic rollback. A revert in git does not count. */
+export const isRollback = (evaluated: EvaluatedStack): boolean =>
+  evaluated.rolledBackFrom !== null && determineDeployOperation(evaluated, evaluated.attempt) === 'rollback';
+
+const isSameState = ({ digest, ownDigest }: RollbackRecord, { resolved: { desired } }: EvaluatedStack): boolean =>
+  digest === desired.digest || ownDigest === withoutInheritedDigests(desired).digest;
+
+/** Whether this is the version that was rolled back, with the same hooks. */
+export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
+  rollback !== null &&
+  isSameState(rollback, evaluated) &&
+  (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
