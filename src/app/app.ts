@@ -45,6 +45,7 @@ import { useLastFetch } from './serving/fetched-source.ts';
 import { createServingService } from './serving/serving.ts';
 import { listSessions, revokeSessions } from './serving/sessions.ts';
 import { listKnownStacks, resolveAddress, resolveRootAlias } from './stacks/address.ts';
+import { cancelStackWork } from './stacks/cancel.ts';
 import { checkPullRequest } from './stacks/check.ts';
 import { getStack } from './stacks/details.ts';
 import { followEvents, listEvents } from './stacks/events.ts';
@@ -127,6 +128,7 @@ export class App {
       acknowledge: expose(ctx, acknowledgeData),
       changeRunState: expose(ctx, changeRunState),
       restart: expose(ctx, restartServices),
+      cancel: expose(ctx, cancelStackWork),
       scale: expose(ctx, scaleServices),
       // These names become the input of another method.
       listIds: exposeUnredacted(ctx, listKnownStacks),

@@ -42,7 +42,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
     title: 'Manage stacks and data',
     rows: [
       { names: ['suspend', 'resume'], summary: 'pause or resume deploys and drift repair' },
-      { names: ['stack'], summary: 'start, stop, restart, scale or test a stack, or exec in it' },
+      { names: ['stack'], summary: 'start, stop, restart, scale or test a stack; cancel or exec' },
       { names: ['hooks', 'job'], summary: 'run hooks and jobs, and read their logs' },
       'protect',
       { names: ['backup', 'backups'], summary: 'back up stacks; list, verify, copy and prune archives' },

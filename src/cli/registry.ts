@@ -34,6 +34,7 @@ import * as request from './commands/requests/request.ts';
 import { command as standby } from './commands/requests/standby.ts';
 import { command as setup } from './commands/setup/setup.ts';
 import { command as acknowledge } from './commands/stack/acknowledge.ts';
+import { command as cancel } from './commands/stack/cancel.ts';
 import { command as exec } from './commands/stack/exec.ts';
 import * as job from './commands/stack/job.ts';
 import * as stack from './commands/stack/lifecycle.ts';
@@ -92,6 +93,7 @@ export const COMMANDS: readonly Command[] = [
   stack.stop,
   stack.restart,
   stack.scale,
+  cancel,
   exec,
   acknowledge,
   saveValues,

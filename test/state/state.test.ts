@@ -48,7 +48,6 @@ const KEYS = {
     jobs: 'job/',
     jobLogs: 'job-log/',
     jobPauses: 'job-pause/',
-    jobStops: 'job-stop/',
     jobWaiters: 'job-waiter/',
     backupSchedules: 'backup-schedule/',
     backupFailures: 'backup-failing/',
@@ -121,6 +120,7 @@ const KEYS = {
     recoveries: 'recover/',
     clones: 'clone/',
   },
+  activity: { records: 'activity/', cancellations: 'cancellation/', remedyTurns: 'remedy-turn/' },
   notify: {
     cursor: 'notify-cursor',
     problems: 'notify-problem/',
@@ -193,7 +193,6 @@ describe('clearStack', () => {
     'job/',
     'job-log/',
     'job-pause/',
-    'job-stop/',
     'job-waiter/',
   ];
   const toKey = (prefix: string, stack: string): string =>

@@ -1,4 +1,5 @@
 // The page of one stack: its status, the operator's actions, and one tab for each aspect.
+
 import { Anchor } from '@mantine/core';
 import {
   Activity,
@@ -30,6 +31,7 @@ import { HistoryTab } from './stack/history-tab.tsx';
 import { HooksTab } from './stack/hooks-tab.tsx';
 import { JobProblems, JobsTab } from './stack/jobs-tab.tsx';
 import { LogsTab } from './stack/logs-tab.tsx';
+import { RunningWork } from './stack/running-work.tsx';
 import { ServicesTab } from './stack/services-tab.tsx';
 import { StackSummary } from './stack/summary.tsx';
 import { useStackActions } from './stack/use-actions.ts';
@@ -82,6 +84,7 @@ export default function StackPage({ id, tab = 'services', item }: Props) {
       <QueryView query={query}>
         {(status) => (
           <>
+            <RunningWork status={status} actions={actions} />
             <JobProblems status={status} />
             <StackSummary status={status} actions={actions} />
             <TabLinks stack={stack} current={tab} />

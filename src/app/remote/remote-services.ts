@@ -105,6 +105,8 @@ export async function connectServices(
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
       restart: ({ stack, service }, call) =>
         client.call({ method: 'POST', path: below(stack, 'restart'), body: { service } }, call.signal, call.note),
+      cancel: ({ stack }, call) =>
+        client.call({ method: 'POST', path: below(stack, 'cancel') }, call.signal, call.note),
       acknowledge: ({ stack, ...body }) =>
         client.call({ method: 'POST', path: below(stack, 'acknowledge'), body }, stop),
     },

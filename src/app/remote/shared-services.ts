@@ -25,6 +25,7 @@ export interface SharedServices {
     | 'logs'
     | 'resume'
     | 'restart'
+    | 'cancel'
     | 'acknowledge'
     | 'resolveAddress'
   > & { suspend(input: Suspension): Promise<Detailed<Suspension, SuspendDetails>> };

@@ -3,6 +3,7 @@
 import { type DeployedImage, listDeployedImages } from '../../core/images/deployed-images.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
+import type { Activity } from '../../core/status/activity.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { LeftBehind } from '../../core/storage/record.ts';
@@ -12,6 +13,7 @@ import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
 import { type JobStatus, listJobStatuses } from '../../operations/jobs/job-schedule.ts';
+import { listRunningWork } from '../../operations/jobs/running-work.ts';
 import { getProtection, hasWritableMounts, type Protection } from '../../operations/protection/protection.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
@@ -38,6 +40,8 @@ export interface StackSummary {
   readonly backup?: BackupStatus;
   /** The deployed jobs with `manual` or `schedule`, and any other that is running. Absent if there are none. */
   readonly jobs?: readonly JobStatus[];
+  /** The backup, drill, rehearsal and jobs that are running. Absent if there are none. */
+  readonly activities?: readonly Activity[];
   /** Whether a deployed stack without `backup` has a writable volume or folder. Absent for other stacks. */
   readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
@@ -87,6 +91,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...describeVersion(ctx, name),
     ...describeBackups(ctx, name),
     ...withJobs(listJobStatuses(ctx.deps, name)),
+    ...withActivities(listRunningWork(ctx.deps, name)),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
   }));
@@ -94,6 +99,8 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
 
 export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>
   availableUpdates.length > 0 ? { availableUpdates } : {};
+
+export const withActivities = (activities: readonly Activity[] = []) => (activities.length > 0 ? { activities } : {});
 
 export const withJobs = (jobs: readonly JobStatus[] = []) => (jobs.length > 0 ? { jobs } : {});
 

@@ -6,6 +6,7 @@ import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
+import { nameActivity } from '../../core/status/activity.ts';
 import { findCondition } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
@@ -67,9 +68,12 @@ export function formatStatuses(
   );
   // The table cuts long lines, and a path must stay whole.
   const notes = statuses.flatMap((status) =>
-    [...formatLeftBehind(io, status), ...formatUpdates(status, nowMs), ...formatJobProblems(io, status, nowMs)].map(
-      (line) => `${status.name}: ${line}`,
-    ),
+    [
+      ...formatActivities(status, nowMs),
+      ...formatLeftBehind(io, status),
+      ...formatUpdates(status, nowMs),
+      ...formatJobProblems(io, status, nowMs),
+    ].map((line) => `${status.name}: ${line}`),
   );
   notes.push(...formatProtectionWarnings(io, statuses, nowMs));
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
@@ -84,6 +88,17 @@ function formatProtectionWarnings(io: Painter, statuses: readonly StackSummary[]
     ({ name, protection }) => protection?.warnings.map((warning) => ({ stack: name, ...warning })) ?? [],
   );
   return groupWarnings(warnings, nowMs).map(({ text, help }) => io.paint('yellow', oneLine(`${text}; ${help}`)));
+}
+
+function formatActivities({ activities = [] }: Pick<StackSummary, 'activities'>, nowMs: number): string[] {
+  return activities.map((activity) => {
+    const stage = activity.isEnding
+      ? '; cancelled, and cleaning up'
+      : activity.isStoring
+        ? '; storing what it has read'
+        : '';
+    return oneLine(`${nameActivity(activity)} has been running for ${formatAge(nowMs - activity.sinceMs)}${stage}`);
+  });
 }
 
 function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 'name' | 'leftBehind'>): string[] {
@@ -130,6 +145,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(lastFault.message)}` : ''}`,
     ]);
   }
+  for (const line of formatActivities(status, nowMs)) rows.push(['running', line]);
   for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
   for (const line of formatLeftBehind(io, status)) rows.push(['data', line]);

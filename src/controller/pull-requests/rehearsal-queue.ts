@@ -1,6 +1,8 @@
 // Runs the rehearsals of pull requests in the background, one at a time. Each gives way to a deploy's or an operator's.
+
 import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { isCancelledBy } from '../../operations/guards/with-activity.ts';
 import type { RehearsalJob, RehearsalRunner } from '../../operations/pull-requests/rehearsal-section.ts';
 import { rehearse } from '../../operations/rehearse/rehearse.ts';
 import { bindToCurrentLeases } from '../../state/lease-scope.ts';
@@ -105,7 +107,7 @@ export class RehearsalQueue implements RehearsalRunner {
     } catch (error) {
       if (signal.aborted) return;
       const { code, message } = asFault(error, 'ENGINE_REFUSED');
-      const hasYielded = code === 'CANCELLED' || code === 'LOCK_HELD';
+      const hasYielded = (code === 'CANCELLED' && !isCancelledBy(error, 'operator')) || code === 'LOCK_HELD';
       if (!hasYielded && entry.code !== code)
         reporter.logError(subject.stack, deps.redact(`cannot rehearse ${subject.revision.slice(0, 7)}: ${message}`));
       entry.code = hasYielded ? undefined : code;

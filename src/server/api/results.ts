@@ -77,6 +77,7 @@ export interface ApiResults {
   planRollback: ResultOf<App['serving']['planRollback']>;
   rollBackStack: ResultOf<App['serving']['requestRollback']>;
   restartStack: ResultOf<App['stacks']['restart']>;
+  cancelStackWork: ResultOf<App['stacks']['cancel']>;
   acknowledgeData: ResultOf<App['stacks']['acknowledge']>;
   backUpStack: ResultOf<App['backups']['create']>;
   runJob: ResultOf<App['jobs']['run']>;

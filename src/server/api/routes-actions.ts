@@ -87,6 +87,14 @@ export const ACTION_ROUTES: readonly Route[] = [
     handle: ({ app, stack, body, call }) => app.stacks.restart({ stack, ...body }, call),
   }),
   defineRoute({
+    id: 'cancelStackWork',
+    method: 'POST',
+    path: '/stacks/{id}/cancel',
+    summary: 'End the running backup, drill, rehearsal and jobs of a stack, like `windlass stack cancel`',
+    action: 'cancel',
+    handle: ({ app, stack, call }) => app.stacks.cancel({ stack }, call),
+  }),
+  defineRoute({
     id: 'acknowledgeData',
     method: 'POST',
     path: '/stacks/{id}/acknowledge',

@@ -120,12 +120,10 @@ export function defineStackScope(store: StateStore) {
     /** The ID is `STACK/PHASE/ACTION`. */
     hookLogs: define<StoredActionLog>('hook-log/', { isNested: true, clearOn: 'always' }),
 
-    /** The ID of these four is `STACK/JOB`. */
+    /** The ID of these three is `STACK/JOB`. */
     jobs: define<JobRecord>('job/', { isNested: true, clearOn: 'always' }),
     jobLogs: define<string>('job-log/', { isNested: true, clearOn: 'always' }),
     jobPauses: define<JobPause>('job-pause/', { isNested: true, clearOn: 'always' }),
-    /** The ID of the run that a commit has corrected, and that the process which follows it must stop. */
-    jobStops: define<string>('job-stop/', { isNested: true, clearOn: 'always' }),
     /** Until when waiting work goes before the next slot. The ID is `STACK/command`, `STACK/backup` or `STACK/request`. */
     jobWaiters: define<number>('job-waiter/', { isNested: true, clearOn: 'always' }),
 

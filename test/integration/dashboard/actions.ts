@@ -144,6 +144,23 @@ export function describeActions(ui: Dashboard): void {
       await ui.checkLayout(page, 'restarted');
     });
 
+    it('shows the running work of a stack, and cancels it', async () => {
+      const { proxy } = ui.sample.names;
+      const activities = [{ kind: 'job', job: MARKUP, trigger: 'cli', sinceMs: Date.now(), isCancellable: true }];
+      const page = await ui.open(`/stacks/${proxy}/events`, {
+        async prepare(target) {
+          await target.route(`**/stacks/${proxy}`, async (route) => {
+            await route.fulfill({ json: { ...(await (await route.fetch()).json()), activities } });
+          });
+        },
+      });
+      await page.getByRole('status').getByText(`job ${MARKUP}, started`).waitFor();
+      await ui.checkLayout(page, 'running-work');
+      await findButton(page, 'Cancel the work').click();
+      await confirm(page, 'End');
+      await page.getByText('Cancelled nothing').waitFor();
+    });
+
     it('acknowledges the data that it shows, and calls no action failed whose answer breaks off', async () => {
       const { proxy } = ui.sample.names;
       const message = `volume old with the data of proxy (/data) is left behind ${MARKUP}`;

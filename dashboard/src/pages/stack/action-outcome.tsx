@@ -1,9 +1,11 @@
 // Tells the operator how an action on a stack is going, and how it ended.
+
 import { Button, CloseButton } from '@mantine/core';
 import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import { formatSize } from '../../../../src/core/size.ts';
+import { nameActivity } from '../../../../src/core/status/activity.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -36,7 +38,7 @@ interface Props {
 }
 
 export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
-  const { reconcile, suspend, resume, backup, rollback, restart, acknowledge } = calls;
+  const { reconcile, suspend, resume, backup, rollback, restart, cancel, acknowledge } = calls;
   const outcomes = [
     { goal: 'reconcile the stack', call: reconcile, done: succeed('Reconcile triggered') },
     { goal: 'suspend the stack', call: suspend, done: succeed('Suspension recorded') },
@@ -51,6 +53,11 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
       goal: 'restart the service',
       call: restart,
       done: restart.data && succeed(`Restarted ${restart.data.containers.join(', ') || 'nothing'}`),
+    },
+    {
+      goal: 'cancel the running work',
+      call: cancel,
+      done: cancel.data && succeed(`Cancelled ${cancel.data.cancelled.map(nameActivity).join(' and ') || 'nothing'}`),
     },
     {
       goal: 'acknowledge the data',

@@ -114,6 +114,15 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
           </Text>
         </Dialog>
       );
+    case 'cancel':
+      return (
+        <Dialog {...describe('End', `the running work of ${name}`)}>
+          <Text size="sm">
+            This ends the stack's backup, drill, rehearsal and jobs. A backup starts the services that it has stopped,
+            and leaves no archive. Each schedule goes on at its next time.
+          </Text>
+        </Dialog>
+      );
     case 'acknowledge':
       return (
         <Dialog {...describe('Acknowledge', `the data of ${name}`)}>

@@ -1,6 +1,8 @@
 // The state of the operator's actions on a stack, which the page's header, banners and tabs can all start.
+
 import { useState } from 'react';
 import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts';
+import type { CancelResult } from '../../../../src/app/stacks/cancel.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import type { AcknowledgeResult } from '../../../../src/app/stacks/left-behind.ts';
 import type { RunStateResult } from '../../../../src/app/stacks/lifecycle.ts';
@@ -10,7 +12,7 @@ import { useAction } from '../../api/queries.ts';
 
 /** An action that waits for its confirmation. */
 export type Proposal =
-  | { readonly action: 'suspend' | 'resume' | 'backup' }
+  | { readonly action: 'suspend' | 'resume' | 'backup' | 'cancel' }
   | { readonly action: 'rollback'; readonly to?: string }
   | { readonly action: 'restart'; readonly service: string }
   | { readonly action: 'acknowledge'; readonly shown: readonly string[] };
@@ -24,6 +26,7 @@ export function useStackActions(stack: string) {
     backup: useAction<BackupResult>(stackPath(stack, 'backups')),
     rollback: useAction<RollbackResult>(stackPath(stack, 'rollback')),
     restart: useAction<RunStateResult>(stackPath(stack, 'restart')),
+    cancel: useAction<CancelResult>(stackPath(stack, 'cancel')),
     acknowledge: useAction<AcknowledgeResult>(stackPath(stack, 'acknowledge')),
   };
   const run = (action: keyof typeof calls, body: object = {}): void => {

@@ -1,0 +1,33 @@
+// Shows the backup, drill, rehearsal and jobs that run on a stack, with the button that cancels them.
+import { Button } from '@mantine/core';
+import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import { nameActivity } from '../../../../src/core/status/activity.ts';
+import { useMayAct } from '../../api/queries.ts';
+import { Banner } from '../../components/banner.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import type { Actions } from './use-actions.ts';
+
+interface Props {
+  readonly status: StackStatus;
+  readonly actions: Actions;
+}
+
+export function RunningWork({ status: { name, activities }, actions: { calls, propose } }: Props) {
+  const isOperator = useMayAct(name);
+  if (!activities) return null;
+  const cancel = isOperator && activities.some(({ isCancellable }) => isCancellable) && (
+    <Button size="xs" variant="default" loading={calls.cancel.isPending} onClick={() => propose({ action: 'cancel' })}>
+      Cancel the work
+    </Button>
+  );
+  return (
+    <Banner tone="busy" title="Running now" action={cancel}>
+      {activities.map((activity) => (
+        <div key={`${nameActivity(activity)} ${activity.sinceMs}`}>
+          {nameActivity(activity)}, started <RelativeTime ms={activity.sinceMs} />
+          {activity.isEnding ? '; cancelled, and cleaning up' : activity.isStoring && '; storing what it has read'}
+        </div>
+      ))}
+    </Banner>
+  );
+}
