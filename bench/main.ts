@@ -1,6 +1,7 @@
 // `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
 //   npm run bench -- [--only NAME] [--stacks N] [--commits N] [--json]
 // Each row states its kind (see rig.ts). Only `command` rows include the start of the program.
+
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -17,6 +18,7 @@ import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
 import { benchRehearse } from './rehearse.ts';
+import { benchRemedies } from './remedies.ts';
 import { benchResticReplica } from './restic-replica.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
@@ -52,6 +54,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   deploy: () => benchDeploy(),
   commit: () => benchCommit(stacks ?? 1_000),
   heal: () => benchHeal(),
+  remedies: () => benchRemedies(),
   rollout: () => benchRollout(),
   nodes: () => benchNodes(),
   swarm: () => benchSwarm(stacks ?? 20),
