@@ -14,6 +14,7 @@ import { listOldImages } from '../../../operations/images/collect-images.ts';
 import { type DiskReading, describeDiskUse, mergeReadings } from '../../../operations/nodes/disk-readings.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { EngineDisk, WatchedDisk } from '../../../ports/disks.ts';
+import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
 import type { CheckResult } from './check-result.ts';
 
 /** From this size on, space that could be freed is a warning. */
@@ -159,6 +160,12 @@ async function checkRetainedData(ctx: OperationContext, signal: AbortSignal): Pr
     const location = kind === 'volume' ? { kind, name } : { kind, path: name, within: '/' };
     const bytes = (await ctx.forNode(node).deps.payloads?.measureData(location, signal)) ?? null;
     if (bytes === 0) continue;
+    if (listDueSafetyArchives(ctx.deps).some(({ plan }) => plan.target === stack)) {
+      const says = `${kind} ${name} has the last writes from before a restore of ${stack}, which no archive holds yet`;
+      const help = 'do not delete it: the controller archives it, and `windlass events` shows any failure';
+      results.push({ check: 'old data', ok: true, warning: true, says, help });
+      continue;
+    }
     const leftMs = untilMs - clock.nowMs();
     const end = leftMs > 0 ? `for another ${formatAge(leftMs)}` : 'while it may be in use';
     const says = `${bytes === null ? 'an unknown size' : formatSize(bytes)} in ${kind} ${name}, from before a restore of ${stack}, retained ${end}`;
