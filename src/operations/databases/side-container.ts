@@ -11,8 +11,7 @@ import { getStacksDir } from '../stack-paths.ts';
 const TOOL_TIMEOUT_MS = 5 * 60_000;
 const MAX_LINES = 20;
 
-export const SIDE_ROLES = ['old', 'new', 'tool'] as const;
-export type SideRole = (typeof SIDE_ROLES)[number];
+export type SideRole = 'old' | 'new' | 'tool';
 
 export const toSideName = (project: string, service: string, role: SideRole): string =>
   `${project}-${service}-upgrade-${role}`;
@@ -36,25 +35,31 @@ export async function startSideContainer(
   );
 }
 
+export interface ToolMount {
+  readonly data: DataLocation;
+  readonly target: string;
+  readonly subpath?: string;
+}
+
 export interface Tool {
   readonly service: string;
   readonly image: string;
   readonly command: readonly string[];
-  /** The only data that it sees, at /data. */
-  readonly data?: DataLocation;
+  /** The only data that it sees. */
+  readonly mounts?: readonly ToolMount[];
 }
 
 /** Runs a program of the image as root. */
 export async function runTool(
   deps: Dependencies,
   desired: Desired,
-  { service, image, command, data }: Tool,
+  { service, image, command, mounts = [] }: Tool,
   parent: AbortSignal,
 ): Promise<{ readonly exitCode: number; readonly output: readonly string[] }> {
   const signal = AbortSignal.any([parent, AbortSignal.timeout(TOOL_TIMEOUT_MS)]);
   const definition = { entrypoint: command.map(escapeDollars), user: '0', network_mode: 'none' };
   const model = editModel({ text: JSON.stringify({ services: { [service]: definition } }) }, (project) => {
-    if (data) mountData(project, service, data, '/data');
+    for (const mount of mounts) mountData(project, service, mount);
   });
   const output: string[] = [];
   const name = toSideName(desired.project, service, 'tool');
@@ -68,13 +73,13 @@ export async function runTool(
 }
 
 /** Puts existing data in the place of whatever the service mounts at `target`. */
-export function mountData(project: Draft<ComposeProject>, name: string, data: DataLocation, target: string): void {
+export function mountData(project: Draft<ComposeProject>, name: string, { data, target, subpath }: ToolMount): void {
   const service = project.services[name] ?? {};
-  const key = 'windlass-upgrade';
+  const key = `windlass-${Object.keys(project.volumes ?? {}).length}`;
   const replaced = service.volumes?.find((mount) => posix.resolve(mount.target) === posix.resolve(target));
   const mount =
     data.kind === 'volume'
-      ? { type: 'volume', source: key, target, volume: { nocopy: true } }
+      ? { type: 'volume', source: key, target, volume: { nocopy: true, ...(subpath && { subpath }) } }
       : { ...replaced, type: 'bind', source: escapeDollars(data.path), target };
   if (data.kind === 'volume') project.volumes = { ...project.volumes, [key]: { name: data.name, external: true } };
   service.volumes = [...(service.volumes ?? []).filter((other) => other !== replaced), mount];

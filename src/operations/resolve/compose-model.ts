@@ -3,6 +3,8 @@
 import { join, resolve } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
+import { listDatabases } from '../../core/databases/declared.ts';
+import { withoutLogArchiving } from '../../core/databases/write-ahead-log.ts';
 import { Fault } from '../../core/fault.ts';
 import { replaceConstraints } from '../../core/render/constraints.ts';
 import { aliasContainerNames } from '../../core/render/container-aliases.ts';
@@ -100,7 +102,9 @@ async function runCompose(
   const aliased =
     (variant.only || variant.enclosed) && stack.runtime !== 'swarm' ? aliasContainerNames(pinned ?? output) : pinned;
   const reduced = variant.only ? keepServices(aliased ?? output, variant.only) : aliased;
-  const relocated = variant.private ? withPrivateData(reduced ?? output, variant.private, scratch.tree) : reduced;
+  const unarchived =
+    (variant.isolated ? withoutLogArchiving(reduced ?? output, listDatabases(stack)) : null) ?? reduced;
+  const relocated = variant.private ? withPrivateData(unarchived ?? output, variant.private, scratch.tree) : unarchived;
   if (variant.private?.paths?.length) {
     const paths = variant.private.paths.map((path) => {
       const inTree = archivedHostPath(path);

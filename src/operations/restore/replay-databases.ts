@@ -3,6 +3,7 @@ import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { describeTables } from '../../core/databases/tables.ts';
+import { EMPTY_AUTO_SETTINGS, withoutArchiveSettings } from '../../core/databases/write-ahead-log.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -11,7 +12,7 @@ import { readArchiveBlob, requireArchivedFiles, requireArchiveTools } from '../a
 import { cleanPath } from '../backup/capture/live-mounts.ts';
 import type { OperationContext } from '../context.ts';
 import { findServer } from '../databases/find-server.ts';
-import type { DatabaseServer } from '../databases/server.ts';
+import type { DatabaseServer, SettingsFile } from '../databases/server.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { ReplayReport } from './replay-report.ts';
@@ -58,8 +59,11 @@ export async function replayDatabases(
     let server = await waitForServer(ctx, boot.desired, database, signal);
     await assertStagedDirectory(ctx, plan, boot, { service, dataDirectory: await server.findDataDirectory() });
     // The replay may depend on the settings, for example on a preloaded library.
-    const files = Buffer.from(await readArchiveBlob(store, settings.digest, settings.sizeBytes, signal));
-    if (await server.writeSettings(JSON.parse(files.toString('utf8')))) {
+    const stored = await readArchiveBlob(store, settings.digest, settings.sizeBytes, signal);
+    const files: readonly SettingsFile[] = JSON.parse(stored.toString('utf8'));
+    // The first boot must not write into the live server's archive of its write-ahead log.
+    const unarchived = database.kind === 'postgres' ? withoutArchiveSettings(files) : null;
+    if (await server.writeSettings(unarchived ?? files)) {
       const { containerId, deps } = server;
       // Swarm replaces the task instead.
       await (boot.desired.swarm ? deps.engine.stop(containerId, signal) : deps.engine.restart(containerId, signal));
@@ -71,6 +75,7 @@ export async function replayDatabases(
     try {
       const { skipped } = await server.replay(dump, database.logins, { skipsFailed: plan.skipsFailed === true });
       await server.assertRows(tables);
+      if (unarchived) await server.writeSettings([EMPTY_AUTO_SETTINGS, ...files]);
       report.onSkipped(service, skipped);
     } catch (error) {
       report.onFailed(service, error);

@@ -37,6 +37,7 @@ import { createPrivateFolders } from './swarm/folder-nodes.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
 import { isUpgrade, runUpgrade } from './upgrade/run-upgrade.ts';
+import { advanceRestoredLogs, removeLogTool } from './write-ahead-logs.ts';
 
 export interface RestoreOptions extends SafetyOptions {
   readonly note?: (line: string) => void;
@@ -236,18 +237,20 @@ function prepare(journal: RestoreJournal): void {
 
 async function bootStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { note } = journal;
+  if (journal.record.isBooting) {
+    // The interrupted boot may have modified the data, so stage it again from the archive.
+    await removeLogTool(journal, signal);
+    await removeFirstBoot(journal.ctx, journal.plan, signal);
+    await removeStagedData(journal, signal);
+    await stageData(journal, signal);
+  }
   if (journal.plan.boot.kind === 'double') {
-    if (journal.record.isBooting) {
-      // The interrupted boot may have modified the data, so stage it again from the archive.
-      await removeFirstBoot(journal.ctx, journal.plan, signal);
-      await removeStagedData(journal, signal);
-      await stageData(journal, signal);
-    }
     journal.save({ isBooting: true });
     await runFirstBoot(journal.ctx, journal.plan, { signal, note, report: createReplayReport(journal) });
     await removeFirstBoot(journal.ctx, journal.plan, signal);
     journal.report('first boot', 'completed and cleaned up');
   }
+  await advanceRestoredLogs(journal, signal);
   journal.save({ phase: 'booted', isBooting: false });
 }
 

@@ -21,6 +21,7 @@ import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
+import { removeLogTool } from './write-ahead-logs.ts';
 
 /**
  * Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. The result
@@ -35,6 +36,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
   const endHooks = () => endPostPhase(journal.ctx, { stack: target, operation: 'restore' }, { note: journal.note });
   try {
     await removeFirstBoot(journal.ctx, plan, signal);
+    await removeLogTool(journal, signal);
     // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
     if (plan.live !== null && !journal.record.switch?.undo)
       await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);

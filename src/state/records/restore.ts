@@ -43,7 +43,10 @@ export interface RestoreRecord {
   readonly vaultBefore: string | null;
   /** The volumes and folders that have been written and verified. */
   readonly staged: readonly string[];
+  /** Set while containers may change the staged data. */
   readonly isBooting: boolean;
+  /** Set while a container may exist that moves the write-ahead log of this service's staged files. */
+  readonly logTool?: { readonly service: string; readonly node: string } | null;
   /** The progress of the data transfer that is running, if any. */
   readonly transfer?: TransferProgress | null;
   /** The mounts that the stack had before the switch, without those whose data is replaced. */

@@ -1,7 +1,7 @@
 // Runs the old or the new server of an upgrade where no client can reach it.
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { type Draft, editModel } from '../../../core/compose/edit-model.ts';
-import type { ComposeProject } from '../../../core/compose/project.ts';
+import { type ComposeProject, type ComposeService, escapeDollars } from '../../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
@@ -9,7 +9,7 @@ import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { DatabaseUpgrade, UpgradePlan } from '../../../state/records/restore-plan.ts';
 import { startIsolatedContainer } from '../../databases/isolated-container.ts';
 import { DatabaseServer } from '../../databases/server.ts';
-import { mountData, SIDE_ROLES, toSideName } from '../../databases/side-container.ts';
+import { mountData, type SideRole, toSideName } from '../../databases/side-container.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { refuseUpgrade } from './plan-replacement.ts';
@@ -24,8 +24,10 @@ function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgra
   const service = project.services[upgrade.service] ?? {};
   const [data, { mount: target }] =
     role === 'old' ? [upgrade.source, upgrade.oldLayout] : [upgrade.target.staged, upgrade.newLayout];
-  mountData(project, upgrade.service, data, target);
+  mountData(project, upgrade.service, { data, target });
   service.volumes = (service.volumes ?? []).map((mount) => {
+    // With a private SELinux label, a second container would take the mount from the first.
+    if (mount.bind?.selinux) mount.bind.selinux = 'z';
     if (mount.target === target || !mount.source) return mount;
     const isForSockets = SOCKET_FOLDERS.some((folder) => isWithin(folder, mount.target));
     return isForSockets
@@ -34,18 +36,98 @@ function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgra
   });
 }
 
+const normalizeRunPath = (path: string): string => posix.resolve(path).replace(/^\/var(?=\/run(?:\/|$))/, '');
+
+/** Frees the folder of the server's socket for a volume that only the upgrade's containers share. */
+function unmountSockets(service: Draft<ComposeService>, folder: string): void {
+  const isOther = (target: string): boolean => normalizeRunPath(target) !== normalizeRunPath(folder);
+  service.volumes = (service.volumes ?? []).filter(({ target }) => isOther(target));
+  if (service.tmpfs) service.tmpfs = service.tmpfs.filter((entry) => isOther(entry.replace(/:.*/, '')));
+}
+
+/** Returns the folder in which the live server has its socket, or null if that is part of its data's mount. */
+export async function findSocketFolder(
+  live: DatabaseServer,
+  { service, oldLayout: { mount, directory } }: DatabaseUpgrade,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const lines: string[] = [];
+  const { exitCode } = await live.deps.engine.exec(live.containerId, {
+    command: ['head', '-n', '5', join(mount, directory, 'postmaster.pid')],
+    signal,
+    onLine: ({ text }) => lines.push(text),
+  });
+  const folder = lines[4];
+  if (exitCode !== 0 || !folder?.startsWith('/'))
+    throw refuseUpgrade(service, 'its server has no socket in a folder', lines);
+  return isWithin(folder, mount) ? null : folder;
+}
+
+export interface IsolatedServerInput {
+  readonly role: Role;
+  readonly resolved: Resolved;
+  readonly image: string;
+  /** The folder that gets a volume of its own, for `startDumpClient`. */
+  readonly sockets?: string | null;
+}
+
 export async function startIsolatedServer(
   deps: Dependencies,
   upgrade: DatabaseUpgrade,
-  { role, resolved, image }: { readonly role: Role; readonly resolved: Resolved; readonly image: string },
+  { role, resolved, image, sockets }: IsolatedServerInput,
   signal: AbortSignal,
 ): Promise<DatabaseServer> {
   const { service } = upgrade;
   const { desired } = resolved;
   const name = toSideName(desired.project, service, role);
-  const model = editModel(await resolved.model(signal), (project) => mountUpgradeData(project, upgrade, role));
+  const model = editModel(await resolved.model(signal), (project) => {
+    mountUpgradeData(project, upgrade, role);
+    const definition = project.services[service];
+    if (!definition || !sockets) return;
+    unmountSockets(definition, sockets);
+    definition.volumes?.push({ type: 'volume', target: escapeDollars(sockets) });
+  });
   await startIsolatedContainer(deps, 'postgres', { name, desired, model, service, image }, signal);
   return connect(deps, upgrade, role, name, signal);
+}
+
+/**
+ * Reaches the isolated old server with the programs of the new image, because only their dump makes up for what has changed
+ * between the versions. The client has the old server's credentials and socket, so it logs in as a backup does.
+ */
+export async function startDumpClient(
+  deps: Dependencies,
+  upgrade: DatabaseUpgrade,
+  { resolved, sockets }: Pick<IsolatedServerInput, 'resolved' | 'sockets'>,
+  signal: AbortSignal,
+): Promise<DatabaseServer> {
+  const { service, oldLayout } = upgrade;
+  const { desired } = resolved;
+  const old = (await deps.engine.observeProject(desired.project, signal)).find(
+    ({ name }) => name === toSideName(desired.project, service, 'old'),
+  );
+  const volume = old?.mounts.find(
+    ({ destination }) => sockets && normalizeRunPath(destination) === normalizeRunPath(sockets),
+  );
+  if (sockets && !volume) throw refuseUpgrade(service, 'the socket of its old server cannot be shared');
+  const model = editModel(await resolved.model(signal), (project) => {
+    mountUpgradeData(project, upgrade, 'old');
+    const definition = project.services[service] ?? {};
+    for (const mount of definition.volumes ?? []) if (mount.target === oldLayout.mount) mount.read_only = true;
+    // The recipe finds the socket through a file in the data directory.
+    definition.environment = {
+      ...definition.environment,
+      PGDATA: escapeDollars(join(oldLayout.mount, oldLayout.directory)),
+    };
+    definition.entrypoint = ['sleep', String(2 ** 31 - 1)];
+    definition.command = [];
+    if (!sockets || !volume) return;
+    unmountSockets(definition, sockets);
+    mountData(project, service, { data: { kind: 'volume', name: volume.name }, target: escapeDollars(sockets) });
+  });
+  const name = toSideName(desired.project, service, 'tool');
+  await startIsolatedContainer(deps, 'postgres', { name, desired, model, service, image: upgrade.image.id }, signal);
+  return new DatabaseServer(deps, name, { service, kind: 'postgres' }, signal);
 }
 
 /** Waits for the server, and makes sure that it runs on the planned files. The dump of any others would verify too. */
@@ -82,9 +164,11 @@ export async function removeIsolatedServers(
   { target, upgrade }: UpgradePlan,
   signal: AbortSignal,
 ): Promise<void> {
+  const toName = (role: SideRole): string => toSideName(getProjectName(target), upgrade.service, role);
+  // The old server's volume for its socket goes with its container only if no client mounts it.
+  await jobs.remove(toName('tool'), signal);
   await Promise.all(
-    SIDE_ROLES.map(async (role) => {
-      const name = toSideName(getProjectName(target), upgrade.service, role);
+    [toName('old'), toName('new')].map(async (name) => {
       await jobs.kill(name, signal);
       await jobs.remove(name, signal);
     }),

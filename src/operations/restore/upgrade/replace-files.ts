@@ -20,6 +20,7 @@ import { getLocationName } from '../../../ports/data-mover.ts';
 import type { UpgradePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { escapeTarGlob } from '../../backup/capture/data-location.ts';
+import { advanceLog } from '../../databases/advance-log.ts';
 import { findServer } from '../../databases/find-server.ts';
 import type { DatabaseServer } from '../../databases/server.ts';
 import { runTool } from '../../databases/side-container.ts';
@@ -39,7 +40,14 @@ import {
   switchData,
   undoSwitch,
 } from '../switch/data-switch.ts';
-import { connect, removeIsolatedServers, startIsolatedServer } from './isolated-server.ts';
+import { reportLog } from '../write-ahead-logs.ts';
+import {
+  connect,
+  findSocketFolder,
+  removeIsolatedServers,
+  startDumpClient,
+  startIsolatedServer,
+} from './isolated-server.ts';
 import { inspectLiveServer, listNeighbours, refuseUpgrade } from './plan-replacement.ts';
 
 export type UpgradeJournal = RestoreJournal & { readonly plan: UpgradePlan };
@@ -58,6 +66,7 @@ export async function replaceFiles(
   const { service, target } = upgrade;
   const { resolved } = await loadDeployedSubject(ctx, evaluated.applied!, signal);
   const live = await inspectLiveServer(ctx, evaluated, service, signal);
+  const sockets = await findSocketFolder(live.server, upgrade, signal);
   const fresh = await prepareNewServer(journal, evaluated, live.server, signal);
   await recordLiveUses(journal);
 
@@ -74,14 +83,14 @@ export async function replaceFiles(
   const old = await startIsolatedServer(
     deps,
     upgrade,
-    { role: 'old', resolved, image: live.container.imageId },
+    { role: 'old', resolved, image: live.container.imageId, sockets },
     signal,
   );
   const excluded = (await listNeighbours(old, upgrade, signal)).map(escapeTarGlob);
   if (excluded.length > 0) await planSwitch(journal, { ...switching, targets: [{ ...target, excluded }] }, signal);
 
   journal.report('rows', 'being replayed');
-  const dump = old.dump();
+  const dump = (await startDumpClient(deps, upgrade, { resolved, sockets }, signal)).dump();
   await journal.withProgress((report) =>
     fresh.replay(countBytes(dump.stream, (bytes) => report(`replaying ${service}`, bytes, null))),
   );
@@ -130,7 +139,7 @@ async function prepareNewServer(
   const { exitCode, output } = await runTool(
     deps,
     desired,
-    { service, image, command: ['sh', '-c', SET_OWNER, 'sh', ...args], data: staged },
+    { service, image, command: ['sh', '-c', SET_OWNER, 'sh', ...args], mounts: [{ data: staged, target: '/data' }] },
     signal,
   );
   if (exitCode !== 0) throw refuseUpgrade(service, `the new storage cannot be given to user ${args[0]}`, output);
@@ -144,7 +153,10 @@ async function prepareNewServer(
   await server.writeSettings(
     settings.filter(({ path }) => !mounted.some((mount) => isWithin(join(directory, path), mount.target))),
   );
-  await deps.engine.restart(server.containerId, signal);
+  await deps.jobs.kill(server.containerId, signal);
+  const mounts = [{ data: staged, target: newLayout.mount }];
+  reportLog(journal, service, await advanceLog(deps, desired, { service, image, mounts, directory }, signal));
+  await deps.engine.start(server.containerId, signal);
   return connect(deps, upgrade, 'new', server.containerId, signal);
 }
 

@@ -1,0 +1,104 @@
+// Keeps the archive of PostgreSQL's write-ahead log usable. A segment is archived under its position in the log. A replay
+// starts the log again, and restored files rewind it, so the server would meet names that its archive already has.
+
+import {
+  mapEntries,
+  mapField,
+  mapItems,
+  parseRawJson,
+  type RawValue,
+  rawString,
+  stringifyRawJson,
+  toJs,
+} from '../render/raw-json.ts';
+import type { Database } from './recipe.ts';
+
+const FIRST_SECOND = Date.UTC(2025, 0, 1) / 1_000;
+
+/**
+ * Names a segment after all that any earlier server of the database has written, without asking the archive. The middle
+ * part of a name counts 4 GiB of log, and here it counts seconds, which no server keeps up with.
+ */
+export function nameNextSegment(nowMs: number): string {
+  const number = Math.max(1, Math.floor(nowMs / 1_000) - FIRST_SECOND);
+  return `00000001${number.toString(16).toUpperCase().padStart(8, '0')}00000001`;
+}
+
+/** The lines by which the script reports a server that archives its log, and then its success. */
+export const [ARCHIVES_LOG, LOG_ADVANCED] = ['windlass: archives', 'windlass: advanced'];
+
+/**
+ * Runs as root on a stopped server's files. The arguments are the segment and the data directory, if it is not the image's.
+ * `postmaster.opts` has the arguments of the last start. Settings that were mounted from elsewhere cannot be read here, so
+ * such a server counts as one that archives. A standby must keep the position of its primary.
+ */
+export const ADVANCE_LOG = `
+directory=\${2:-\${PGDATA:-/var/lib/postgresql/data}}
+[ -s "$directory/global/pg_control" ] || exit 0
+cd "$directory"
+for file in standby.signal recovery.signal recovery.conf backup_label; do [ ! -e $file ] || exit 0; done
+grep -qsiE 'archive[_-](command|library)|config[_-]file' postmaster.opts ||
+  grep -qsiE "^[[:space:]]*(archive_(command|library)[[:space:]=]+('[^']|[^'=[:space:]])|include[a-z_]*[[:space:]=]+'/)" *.conf */*.conf ||
+  [ ! -s postgresql.conf ] || exit 0
+echo '${ARCHIVES_LOG}'
+owner=$(stat -c %u:%g .)
+as_owner=$(command -v gosu || command -v su-exec) || { echo 'the image has neither gosu nor su-exec' >&2; exit 127; }
+command -v pg_resetwal >/dev/null || { echo 'the image has no pg_resetwal' >&2; exit 127; }
+# Without --force, pg_resetwal refuses files that need a crash recovery, which a server in single-user mode then runs.
+"$as_owner" "$owner" pg_resetwal -l "$1" "$directory" 2>/dev/null || {
+  "$as_owner" "$owner" postgres --single -D "$directory" -c archive_mode=off -c log_min_messages=fatal template1 </dev/null >/dev/null
+  "$as_owner" "$owner" pg_resetwal -l "$1" "$directory"
+}
+echo '${LOG_ADVANCED}'`;
+
+/** An argument such as `-c`, or the program's own name, means that the image passes the command to the server. */
+const isServerCommand = ([first = '']: readonly string[]): boolean => /^(?:(?:.*\/)?postgres$|-)/.test(first);
+
+/**
+ * Turns archiving off in the model of a first boot, which may reach the live server's archive by a shared mount or the
+ * network. Returns null if no command can turn it on.
+ */
+export function withoutLogArchiving(text: string, databases: readonly Database[]): string | null {
+  const servers = databases.flatMap(({ kind, service }) => (kind === 'postgres' ? service : []));
+  const turnOff = (args: RawValue): RawValue =>
+    mapItems(args, (arg) => rawString(String(toJs(arg)).replace(/(?<=archive[_-]mode=)(?:"\w+"|'\w+'|\w+)/gi, 'off')));
+  const override = (command: RawValue): RawValue =>
+    command.kind === 'array' && isServerCommand(command.items.map((arg) => String(toJs(arg))))
+      ? { kind: 'array', items: [...command.items, rawString('-c'), rawString('archive_mode=off')] }
+      : turnOff(command);
+  if (!/archive[_-]mode|config[_-]file/i.test(text)) return null;
+  const project = mapField(parseRawJson(text), 'services', (services) =>
+    mapEntries(services, (service) => ({
+      ...service,
+      value: mapField(
+        mapField(service.value, 'entrypoint', turnOff),
+        'command',
+        servers.includes(service.key) ? override : turnOff,
+      ),
+    })),
+  );
+  return stringifyRawJson(project);
+}
+
+interface EncodedFile {
+  readonly path: string;
+  readonly base64: string;
+}
+
+/** The file of `ALTER SYSTEM`, without any setting. */
+export const EMPTY_AUTO_SETTINGS: EncodedFile = { path: 'postgresql.auto.conf', base64: '' };
+
+/** Adds a last line to the settings file that the server reads last. Returns null if no file turns archiving on. */
+export function withoutArchiveSettings(files: readonly EncodedFile[]): readonly EncodedFile[] | null {
+  const { path } = EMPTY_AUTO_SETTINGS;
+  const decode = ({ base64 }: EncodedFile): string => Buffer.from(base64, 'base64').toString('latin1');
+  if (!files.some((file) => /^\s*(?:archive_mode|include\w*[\s=]+'\/)/im.test(decode(file)))) return null;
+  const text = `${files
+    .filter((file) => file.path === path)
+    .map(decode)
+    .join('')}\narchive_mode = off\n`;
+  return [
+    ...files.filter((file) => file.path !== path),
+    { path, base64: Buffer.from(text, 'latin1').toString('base64') },
+  ];
+}
