@@ -24,32 +24,32 @@ export function nameNextSegment(nowMs: number): string {
   return `00000001${number.toString(16).toUpperCase().padStart(8, '0')}00000001`;
 }
 
-/** The lines by which the script reports a server that archives its log, and then its success. */
-export const [ARCHIVES_LOG, LOG_ADVANCED] = ['windlass: archives', 'windlass: advanced'];
+const FIND_DIRECTORY = `directory=\${1:-\${PGDATA:-/var/lib/postgresql/data}}`;
 
 /**
- * Runs as root on a stopped server's files. The arguments are the segment and the data directory, if it is not the image's.
- * `postmaster.opts` has the arguments of the last start. Settings that were mounted from elsewhere cannot be read here, so
- * such a server counts as one that archives. A standby must keep the position of its primary.
+ * Prints the owner of a stopped server's files if it archives its log. The argument is the data directory, or empty for the
+ * image's. `postmaster.opts` has the arguments of the last start. Settings that were mounted from elsewhere cannot be read
+ * here, so such a server counts as one that archives. A standby must keep the position of its primary.
  */
-export const ADVANCE_LOG = `
-directory=\${2:-\${PGDATA:-/var/lib/postgresql/data}}
+export const FIND_ARCHIVING_OWNER = `${FIND_DIRECTORY}
 [ -s "$directory/global/pg_control" ] || exit 0
 cd "$directory"
 for file in standby.signal recovery.signal recovery.conf backup_label; do [ ! -e $file ] || exit 0; done
 grep -qsiE 'archive[_-](command|library)|config[_-]file' postmaster.opts ||
   grep -qsiE "^[[:space:]]*(archive_(command|library)[[:space:]=]+('[^']|[^'=[:space:]])|include[a-z_]*[[:space:]=]+'/)" *.conf */*.conf ||
   [ ! -s postgresql.conf ] || exit 0
-echo '${ARCHIVES_LOG}'
-owner=$(stat -c %u:%g .)
-as_owner=$(command -v gosu || command -v su-exec) || { echo 'the image has neither gosu nor su-exec' >&2; exit 127; }
+stat -c %u:%g .`;
+
+/**
+ * Runs as that owner, with the name of the next segment as a second argument. Without --force, pg_resetwal refuses files that
+ * need a crash recovery, which a server in single-user mode then runs.
+ */
+export const ADVANCE_LOG = `${FIND_DIRECTORY}
 command -v pg_resetwal >/dev/null || { echo 'the image has no pg_resetwal' >&2; exit 127; }
-# Without --force, pg_resetwal refuses files that need a crash recovery, which a server in single-user mode then runs.
-"$as_owner" "$owner" pg_resetwal -l "$1" "$directory" 2>/dev/null || {
-  "$as_owner" "$owner" postgres --single -D "$directory" -c archive_mode=off -c log_min_messages=fatal template1 </dev/null >/dev/null
-  "$as_owner" "$owner" pg_resetwal -l "$1" "$directory"
-}
-echo '${LOG_ADVANCED}'`;
+pg_resetwal -l "$2" "$directory" 2>/dev/null || {
+  postgres --single -D "$directory" -c archive_mode=off -c log_min_messages=fatal template1 </dev/null >/dev/null
+  pg_resetwal -l "$2" "$directory"
+}`;
 
 /** An argument such as `-c`, or the program's own name, means that the image passes the command to the server. */
 const isServerCommand = ([first = '']: readonly string[]): boolean => /^(?:(?:.*\/)?postgres$|-)/.test(first);

@@ -74,7 +74,8 @@ export type EventReason =
   | 'Uninstalled'
   | 'OldCopyStopped'
   | 'UninstallFailed'
-  | 'VolumeLeft';
+  | 'VolumeLeft'
+  | 'WriteAheadLog';
 
 export type NewEvent = Omit<StackEvent, 'seq' | 'atMs' | 'reason'> & { readonly reason: EventReason };
 

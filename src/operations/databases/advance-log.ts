@@ -1,11 +1,11 @@
 // Moves the write-ahead log of a stopped PostgreSQL server past all that its archive may hold.
-import { ADVANCE_LOG, ARCHIVES_LOG, LOG_ADVANCED, nameNextSegment } from '../../core/databases/write-ahead-log.ts';
+import { ADVANCE_LOG, FIND_ARCHIVING_OWNER, nameNextSegment } from '../../core/databases/write-ahead-log.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { runTool, type Tool } from './side-container.ts';
 
-export interface StoppedServer extends Omit<Tool, 'command'> {
+export interface StoppedServer extends Omit<Tool, 'command' | 'user'> {
   /** Null for the image's own data directory. */
   readonly directory: string | null;
 }
@@ -28,12 +28,19 @@ export async function advanceLog(
   { directory, ...tool }: StoppedServer,
   signal: AbortSignal,
 ): Promise<LogOutcome | null> {
-  const segment = nameNextSegment(deps.clock.nowMs());
-  const command = ['sh', '-euc', ADVANCE_LOG, 'windlass', segment, directory ?? ''];
-  const { exitCode, output } = await runTool(deps, desired, { ...tool, command }, signal);
-  if (exitCode === 0 && !output.includes(ARCHIVES_LOG)) return null;
-  if (exitCode === 0 && output.includes(LOG_ADVANCED))
+  const run = (script: string, user: string, ...args: string[]) =>
+    runTool(
+      deps,
+      desired,
+      { ...tool, user, command: ['sh', '-euc', script, 'windlass', directory ?? '', ...args] },
+      signal,
+    );
+  const found = await run(FIND_ARCHIVING_OWNER, '0');
+  const owner = found.output.find((line) => /^\d+:\d+$/.test(line));
+  if (found.exitCode === 0 && owner === undefined) return null;
+  const { exitCode, output } =
+    owner === undefined ? found : await run(ADVANCE_LOG, owner, nameNextSegment(deps.clock.nowMs()));
+  if (exitCode === 0)
     return { isAdvanced: true, status: 'continues under names that its archive does not have; take a new base backup' };
-  const reason = output.findLast((line) => line !== ARCHIVES_LOG) ?? `exit code ${exitCode}`;
-  return describeLogFailure(deps.redact(oneLine(reason)).slice(0, 200));
+  return describeLogFailure(deps.redact(oneLine(output.at(-1) ?? `exit code ${exitCode}`)).slice(0, 200));
 }

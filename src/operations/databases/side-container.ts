@@ -45,19 +45,21 @@ export interface Tool {
   readonly service: string;
   readonly image: string;
   readonly command: readonly string[];
+  /** Default: root. */
+  readonly user?: string;
   /** The only data that it sees. */
   readonly mounts?: readonly ToolMount[];
 }
 
-/** Runs a program of the image as root. */
+/** Runs a program of the image, and returns the first lines of its output. */
 export async function runTool(
   deps: Dependencies,
   desired: Desired,
-  { service, image, command, mounts = [] }: Tool,
+  { service, image, command, user = '0', mounts = [] }: Tool,
   parent: AbortSignal,
 ): Promise<{ readonly exitCode: number; readonly output: readonly string[] }> {
   const signal = AbortSignal.any([parent, AbortSignal.timeout(TOOL_TIMEOUT_MS)]);
-  const definition = { entrypoint: command.map(escapeDollars), user: '0', network_mode: 'none' };
+  const definition = { entrypoint: command.map(escapeDollars), user, network_mode: 'none' };
   const model = editModel({ text: JSON.stringify({ services: { [service]: definition } }) }, (project) => {
     for (const mount of mounts) mountData(project, service, mount);
   });

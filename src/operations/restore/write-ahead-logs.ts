@@ -8,6 +8,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { type DataLocation, getLocationName } from '../../ports/data-mover.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { resolveRealPath } from '../backup/capture/host-roots.ts';
 import { advanceLog, describeLogFailure, type LogOutcome } from '../databases/advance-log.ts';
@@ -60,7 +61,18 @@ export async function advanceRestoredLogs(journal: RestoreJournal, signal: Abort
 }
 
 export function reportLog(journal: RestoreJournal, service: string, outcome: LogOutcome | null): void {
-  if (outcome) journal.report(`write-ahead log of ${service}`, outcome.status);
+  if (outcome === null) return;
+  const { target: stack, commit: revision } = journal.plan;
+  const item = `write-ahead log of ${service}`;
+  journal.report(item, outcome.status);
+  const message = `${item}: ${outcome.status}`;
+  publishEvent(journal.ctx.deps, {
+    stack,
+    level: outcome.isAdvanced ? 'info' : 'warning',
+    reason: 'WriteAheadLog',
+    message,
+    revision,
+  });
 }
 
 /** A container that a crash has left behind would keep the staged data from being removed. It is idempotent. */
