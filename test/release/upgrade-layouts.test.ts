@@ -1,95 +1,12 @@
-// Major upgrades of a real PostgreSQL in the layouts that people have, and the ways in which they fail.
-import { randomBytes } from 'node:crypto';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { openDependencies } from '../../src/bootstrap/dependencies.ts';
-import { OperationContext } from '../../src/operations/context.ts';
-import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
-import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
-import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { docker, inspect } from '../e2e/fleet.ts';
+import { ensurePostgres14Image, ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { openStack } from './postgres-stack.ts';
 
 const [OLD, NEW] = [`${POSTGRES}:15`, `${POSTGRES}:18`];
 const HOME = '/var/lib/postgresql';
-const { signal } = new AbortController();
 
-beforeAll(ensurePostgresImages, 900_000);
-
-function openStack(service = 'db') {
-  const fleet = new Fleet({ settle: '300ms' });
-  onTestFinished(() => fleet.dispose(), 180_000);
-  const name = `wlt-up${randomBytes(3).toString('hex')}`;
-  const container = `${name}-${service}-1`;
-  const query = (sql: string) => docker('exec', container, 'psql', '-U', 'app', '-qAtc', sql);
-  const apply = async (...flags: string[]) => {
-    const { code, out, err } = await fleet.query('apply', name, '--yes', ...flags);
-    return { code, text: out + err };
-  };
-  let requests = 0;
-  async function execute(request: object, note?: (line: string) => void) {
-    const source = { name: 'main', url: fleet.bare, ref: 'main' };
-    const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 300 });
-    try {
-      const ctx = new OperationContext(deps);
-      const planned = await planRequestOperation(ctx, { stack: name, ...request }, signal);
-      return planned.kind === 'wait'
-        ? planned
-        : await executeRequestOperation(ctx, `r${++requests}`, planned.work, { signal, note });
-    } finally {
-      await deps.close();
-    }
-  }
-  return {
-    fleet,
-    name,
-    container,
-    query,
-    apply,
-    execute,
-    declare({ environment = {}, others = {}, ...db }, settings = {}, files: Record<string, string> = {}) {
-      const healthcheck = { test: 'pg_isready -h localhost', interval: '1h', start_period: '9m', start_interval: '1s' };
-      const services = {
-        ...others,
-        db: {
-          environment: { POSTGRES_USER: 'app', POSTGRES_PASSWORD: 'pa$$word', ...environment },
-          healthcheck,
-          ...db,
-        },
-      };
-      const all = {
-        'compose.yaml': JSON.stringify({ services, volumes: { data: {}, other: {} } }),
-        'stack.yaml': JSON.stringify({
-          apiVersion: 'windlass/v1',
-          kind: 'Stack',
-          databases: { db: 'postgres' },
-          ...settings,
-        }),
-        ...files,
-      };
-      fleet.push(Object.fromEntries(Object.entries(all).map(([path, text]) => [`stacks/${name}/${path}`, text])));
-    },
-    async install() {
-      expect(await apply()).toMatchObject({ code: 0 });
-      query('create table orders as select generate_series(1, 500) as id');
-    },
-    /** Returns the request that the hold suggests. */
-    async expectHold() {
-      const { StartedAt } = inspect(container).State;
-      const { text } = await apply();
-      expect(text).toContain('--mount');
-      expect(inspect(container).State).toMatchObject({ StartedAt, Status: 'running' });
-      const [, image, mount] = /--image (\S+)\s+--mount (\S+)/.exec(text) ?? [];
-      return { kind: 'Upgrade', service, image, mounts: [mount], safety: 'none' };
-    },
-    async expectVersion(major: number, rows = 500) {
-      await until(
-        () => docker('exec', container, 'sh', '-c', 'pg_isready -q; echo $?'),
-        (code) => code === '0',
-      );
-      expect(query("select current_setting('server_version_num')::int / 10000, count(*) from orders")).toBe(
-        `${major}|${rows}`,
-      );
-    },
-  };
-}
+beforeAll(() => Promise.all([ensurePostgresImages(), ensurePostgres14Image()]), 900_000);
 
 it('follows a moved tag without root, and keeps the settings and the files beside the data directory', async () => {
   const stack = openStack();
@@ -264,4 +181,38 @@ it('restarts its dependents, and takes a restorable backup before the deploy has
   stack.query('delete from orders');
   expect(await stack.execute({ kind: 'Restore', archive: out.trim(), safety: 'none' })).toMatch(/^restored/);
   await stack.expectVersion(18);
+});
+
+it('keeps the rights of an application account from 14 to 18', async () => {
+  const stack = openStack();
+  const hardened = { tmpfs: ['/run/postgresql'], environment: { POSTGRES_INITDB_ARGS: '--auth=scram-sha-256' } };
+  stack.declare({ ...hardened, image: `${POSTGRES}:14`, volumes: [`data:${HOME}/data`] });
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  const run = (user: string, password: string, database: string, ...statements: string[]) =>
+    docker(
+      ...['exec', '-e', `PGPASSWORD=${password}`, stack.container, 'psql', '-qAt', '-v', 'ON_ERROR_STOP=1', '-U', user],
+      ...[database, ...statements.flatMap((statement) => ['-c', statement])],
+    );
+  const asOwner = (database: string, ...statements: string[]) => run('app', 'pa$word', database, ...statements);
+  const asShop = (database: string, statement: string) => run('shop', 'secret', database, statement);
+  asOwner('app', "create user shop password 'secret'", 'create role migrator createrole', 'create database locked');
+  asOwner('app', 'set role migrator', 'create role readers', 'grant readers to shop');
+  asOwner('app', 'create table prices as select 7 as cents', 'grant select on prices to readers');
+  asOwner('locked', 'revoke create on schema public from public');
+  asShop('app', 'create table orders as select 1 as id');
+  const listVolumes = () =>
+    docker('inspect', '-f', '{{range .Mounts}}{{.Name}} {{end}}', `${stack.name}-db-upgrade-old`);
+
+  stack.declare({ ...hardened, image: NEW, volumes: [`data:${HOME}`] });
+  let sockets: string | undefined;
+  const outcome = await stack.execute(await stack.expectHold(), (line) => {
+    if (line.startsWith('rows')) sockets ??= /[0-9a-f]{64}/.exec(listVolumes())?.[0];
+  });
+  expect(outcome).toMatch(/^upgraded/);
+  expect(asOwner('app', 'show server_version')).toMatch(/^18/);
+  expect(asShop('app', 'create table invoices as select id from orders; select count(*) from invoices')).toBe('1');
+  expect(asShop('app', 'select cents from prices')).toBe('7');
+  expect(asShop('locked', "select has_schema_privilege('public', 'create')")).toBe('f');
+  expect(sockets).toBeDefined();
+  expect(docker('volume', 'ls', '-q')).not.toContain(sockets);
 });

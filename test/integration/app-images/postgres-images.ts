@@ -1,10 +1,10 @@
-// Debian's PostgreSQL 15 and conda-forge's 18, as tags of one repository that behave like the official images: user 999,
+// Debian's PostgreSQL 15 and conda-forge's 14 and 18, as tags of one repository that behave like the official images: user 999,
 // the POSTGRES_* variables and their _FILE forms, and init scripts behind a temporary server on the usual socket.
 // Version 18 has its volume one level up, and a data directory that is named after the version.
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, chmodSync, cpSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
-import { findServerProgram } from '../../servers.ts';
+import { findServerProgram, type ServerName } from '../../servers.ts';
 import { ensureImage, type ImageRecipe } from './debian-image.ts';
 import { chooseEntrypoint, NAME_SUFFIX, READ_FILE_VARIABLES, RUN_INIT_SCRIPTS } from './entrypoint.ts';
 
@@ -21,6 +21,7 @@ const PROGRAMS = [
   'pg_dumpall',
   'pg_restore',
   'pg_controldata',
+  'pg_resetwal',
   'vacuumdb',
   'pgbench',
 ];
@@ -106,20 +107,31 @@ export const POSTGRES_15_IMAGE: ImageRecipe = buildRecipe({
   install: (root) => rmSync(join(root, 'usr/lib/postgresql/15/lib/llvmjit.so')),
 });
 
-/** Builds the tags 15 and 18. */
-export async function ensurePostgresImages(): Promise<void> {
-  const prefix = dirname(dirname(findServerProgram('postgres').path));
-  const later = buildRecipe({
-    major: 18,
-    volume: HOME,
-    dataDirectory: `${HOME}/18/docker`,
+function buildCondaRecipe(
+  server: ServerName,
+  layout: Pick<Version, 'major' | 'volume' | 'dataDirectory'>,
+): ImageRecipe {
+  const prefix = dirname(dirname(findServerProgram(server).path));
+  const recipe = buildRecipe({
+    ...layout,
     packages: [],
     bin: join(prefix, 'bin'),
     share: join(prefix, 'share'),
     install: (root) => copyInstallation(prefix, root),
   });
+  // The label makes a change of the programs rebuild the image.
+  return { ...recipe, instructions: [...recipe.instructions, `LABEL programs=${PROGRAMS.join()}`] };
+}
+
+/** Builds the tags 15 and 18. */
+export async function ensurePostgresImages(): Promise<void> {
+  const later = buildCondaRecipe('postgres', { major: 18, volume: HOME, dataDirectory: `${HOME}/18/docker` });
   await Promise.all([POSTGRES_15_IMAGE, later].map(ensureImage));
 }
+
+/** Builds the tag 14, the last version in which every account may create tables in the schema `public`. */
+export const ensurePostgres14Image = (): Promise<void> =>
+  ensureImage(buildCondaRecipe('postgres-14', { major: 14, volume: `${HOME}/data`, dataDirectory: `${HOME}/data` }));
 
 /** The programs contain their prefix, so the files keep their paths. */
 function copyInstallation(prefix: string, root: string): void {
