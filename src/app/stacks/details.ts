@@ -108,6 +108,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...withLeftBehind(summary.leftBehind),
     ...withUpdates(summary.availableUpdates),
     ...withJobs(summary.jobs),
+    ...(summary.protection && { protection: summary.protection }),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
     ...(healthCheck === undefined ? {} : { healthCheck }),

@@ -2,9 +2,10 @@
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isHalfDeployed } from '../../operations/guards/unsettled-states.ts';
 import { loadStackAtRevision } from '../../operations/hooks/load-revision.ts';
 import { type ExecInput, execCommand } from '../../operations/jobs/exec-command.ts';
-import { assertJobExists, isFollowed, isHalfDeployed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
+import { assertJobExists, isFollowed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
 import type { LogLine } from '../../ports/container-engine.ts';
 import { type FinishedJob, toJobId } from '../../state/records/job.ts';
 import type { Call, StackInput, StreamCall } from '../call.ts';

@@ -1,10 +1,9 @@
 // A node's jobs: those whose slot is due, and those whose process has exited. Each job has a lane of its own.
 import { listRunningJobs } from '../../operations/guards/blocking-states.ts';
 import { findBlocker } from '../../operations/guards/find-blocker.ts';
-import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
 import { getJobStatus, updateJobPause } from '../../operations/jobs/job-schedule.ts';
 import { isDeployWaiting, mustYieldTurn, renewRequestTurn } from '../../operations/jobs/job-turns.ts';
-import { isFollowed, isHalfDeployed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
+import { isFollowed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
 import { listReplacements } from '../../operations/lifecycle/replaced-copies.ts';
 import { type FinishedJob, toJobId } from '../../state/records/job.ts';
 import type { NodeController } from '../node-controller.ts';
@@ -73,11 +72,7 @@ export function scheduleJobs({ scope }: NodeController, { isAvailable }: JobPart
     ...describeRun(scope, stack, job, () => start(stack, job)),
     stack,
     mayStart: () =>
-      isAvailable(stack) &&
-      findBlocker(deps, 'job', { stack }) === null &&
-      !isHalfDeployed(deps, stack) &&
-      describeUnfinishedWork(ctx, stack).length === 0 &&
-      !mustYieldTurn(deps, stack, job),
+      isAvailable(stack) && findBlocker(deps, 'scheduled-job', { stack }) === null && !mustYieldTurn(deps, stack, job),
   });
   return {
     listMs: 1_000,

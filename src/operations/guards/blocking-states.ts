@@ -19,6 +19,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { listBackupStops } from './backup-stops.ts';
 import { getActiveMove } from './quiesce-records.ts';
 import { hasRemedyTurn } from './remedy-turn.ts';
+import { hasUnfinishedWork, isHalfDeployed } from './unsettled-states.ts';
 
 export interface GuardSubject {
   readonly stack: string;
@@ -66,6 +67,14 @@ export const BLOCKING_STATES = {
   /** A deploy has freed the lease while it rehearses its update. Any other rehearsal blocks nothing. */
   rehearsal: (deps, subject) => toBlocker(subject, findActivityInTheWay(deps, subject.stack, 'rehearsal')),
   remedy: detectRemedy,
+  'half-deployed': (deps, { stack }) =>
+    isHalfDeployed(deps, stack)
+      ? { code: 'LOCK_HELD', reason: 'a deploy has stopped halfway', data: { cure: 'fix or roll back that deploy' } }
+      : null,
+  'unfinished-work': (deps, { stack }) =>
+    hasUnfinishedWork(deps, stack)
+      ? { code: 'LOCK_HELD', reason: 'its hooks, a backup or a restart have not ended', data: { cure: KEEP_RUNNING } }
+      : null,
 } satisfies Record<string, Detector>;
 
 export type BlockingState = keyof typeof BLOCKING_STATES;

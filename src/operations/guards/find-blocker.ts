@@ -3,6 +3,8 @@ import { Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } from './blocking-states.ts';
 
+const JOB_BLOCKERS = ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch', 'backup'] as const;
+
 /**
  * The first state of a row that applies is reported. Every operation that takes a lease also waits while a restore
  * switches data that the stack shares, because `acquireLeases` refuses that lease.
@@ -12,7 +14,9 @@ export const BLOCKED_BY = {
   deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
   prune: ['restore', 'move', 'claim', 'rehearsal', 'backup', 'job'],
   // A request waits for running jobs before its claim, which then keeps new ones out.
-  job: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch', 'backup'],
+  job: JOB_BLOCKERS,
+  // An operator may need a job to repair these two states, but a schedule would run it blindly.
+  'scheduled-job': [...JOB_BLOCKERS, 'half-deployed', 'unfinished-work'],
   // These leave the deployed version as it is, so a claim does not block them.
   revert: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'backup'],
   heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'stopped-for-backup'],

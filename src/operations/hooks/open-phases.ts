@@ -3,6 +3,7 @@ import { type OpenPhase, withResults } from '../../core/hook/open-phase.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
+import { isPhaseDue } from '../guards/unsettled-states.ts';
 
 export type PhaseOwner = Pick<OpenPhase, 'stack' | 'operation' | 'request'>;
 
@@ -32,9 +33,4 @@ export function recordPhaseProgress({ state }: Dependencies, result: HookResult)
 export const listAbandonedPhases = (deps: Dependencies, only?: string): readonly OpenPhase[] =>
   deps.state.stack.openPhases
     .list(only === undefined ? '' : `${only}/`)
-    .filter(
-      ({ stack, request, retryAtMs }) =>
-        retryAtMs <= deps.clock.nowMs() &&
-        (request === undefined || deps.state.request.intents.get(request) === null) &&
-        findBlocker(deps, 'hooks', { stack }) === null,
-    );
+    .filter((phase) => isPhaseDue(deps, phase) && findBlocker(deps, 'hooks', { stack: phase.stack }) === null);

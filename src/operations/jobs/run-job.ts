@@ -18,11 +18,14 @@ import { type FinishedJob, type JobRecord, type JobResult, type RunningJob, toJo
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { findCancellation, toCancelledFault } from '../guards/with-activity.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
+
+export { isHalfDeployed };
 
 export interface JobOptions extends FollowOptions {
   /** Who runs the job. `schedule` uses up the slots that are due. */
@@ -39,13 +42,6 @@ const getId = ({ run, action }: RunningJob): string => toJobId(run.stack, action
 
 /** Whether a process watches the job, and will record its result. */
 export const isFollowed = (deps: Dependencies, running: RunningJob): boolean => isLocked(deps, getId(running));
-
-/** Whether the deployed version would meet the data or the files of a newer one. */
-export function isHalfDeployed({ store }: Dependencies, stack: string): boolean {
-  const attempt = store.attempt(stack);
-  if (attempt === null || attempt.operation === 'heal') return false;
-  return attempt.touched === true || attempt.completedPhases.length > 0;
-}
 
 /** What has overtaken or stopped the stack may be why the job failed, and its version must then not start again. */
 function mayRetry(deps: Dependencies, { run: { stack, digest, startedAtMs } }: RunningJob): boolean {
@@ -89,10 +85,11 @@ export async function runJob(
       attempt: 1,
       deadlineMs: startedAtMs + action.timeoutMs,
     };
+    const operation = trigger === 'schedule' ? 'scheduled-job' : 'job';
     // Other work looks for jobs under the stack's lease, so either it sees this record or the job does not start.
-    await withGate(deps, [{ operation: 'job', stack: name, desired }], { signal, outermost: true }, async () => {
+    await withGate(deps, [{ operation, stack: name, desired }], { signal, outermost: true }, async () => {
       assertIdle();
-      if ((options.onlyManual || trigger === 'schedule') && isHalfDeployed(deps, name))
+      if (options.onlyManual && isHalfDeployed(deps, name))
         throw new Fault('LOCK_HELD', `job ${job} cannot run: a deploy of ${name} has stopped halfway`, {
           data: { stack: name, cure: "fix or roll back that deploy, or run the job on the controller's host" },
         });

@@ -29,6 +29,7 @@ const FILES = {
   'shop/stack.yaml':
     'apiVersion: windlass/v1\nkind: Stack\nhooks: { test: [{ sleep: 1s }] }\nbackup: { schedule: "* * * * *" }\n',
   'shop/work.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: sleep 40\n',
+  'shop/say.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo\n',
   'blog/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n',
 };
 
@@ -133,6 +134,13 @@ const STATES: Record<string, (fleet: Fleet) => unknown> = {
   },
 };
 
+/** These block only scheduled jobs. */
+const UNSETTLED_STATES: typeof STATES = {
+  'half-deployed': ({ deps }) =>
+    deps.store.putAttempt({ stack, operation: 'update', touched: true, completedPhases: [], lastFault: null }),
+  'unfinished-work': ({ deps }) => deps.state.stack.quiesced.put(stack, [{ id: 'gone', how: 'stop' }]),
+};
+
 interface Attempt {
   readonly prepare?: (fleet: Fleet) => unknown;
   readonly run: (fleet: Fleet) => Promise<unknown>;
@@ -208,6 +216,7 @@ const OPERATIONS: Record<string, Attempt> = {
   },
   hooks: { run: ({ app }) => app.hooks.run({ stack, phase: 'test' }, CALL), isDone: (fleet) => fleet.hasRun('test') },
   job: { run: ({ app }) => app.jobs.run({ stack, job: 'work' }, CALL) },
+  'scheduled-job': { run: ({ ctx }) => runJob(ctx, stack, 'say', { signal, trigger: 'schedule' }) },
   'backup: command': {
     run: ({ app }) => app.backups.create({ stack }, CALL),
     isDone: (fleet) => fleet.hasRun('backup'),
@@ -250,6 +259,7 @@ const EXPECTED = `
   scale                    . . .  . .  L  L L  U U  . L  .
   hooks                    . . .  . .  L  L L  U U  . L  .
   job                      . . .  L L  L  L L  U U  L L  .
+  scheduled-job            . . .  L L  L  L L  U U  L L  .
   backup: command          . . .  . .  L  L L  . .  L L  .
   backup: controller       . . .  . .  h  h h  . .  h h  h
   resume: command          . . .  . .  L  L .  . U  . .  .
@@ -270,8 +280,16 @@ const CODES = { L: 'LOCK_HELD', U: 'USAGE' };
 it('covers every operation and every blocking state', () => {
   expect(ROWS.map(({ name }) => name)).toEqual(Object.keys(OPERATIONS));
   expect(new Set(ROWS.map(({ name }) => name.split(':')[0]))).toEqual(new Set(Object.keys(BLOCKED_BY)));
-  expect(Object.keys(STATES)).toEqual(expect.arrayContaining(Object.keys(BLOCKING_STATES)));
+  expect(Object.keys({ ...STATES, ...UNSETTLED_STATES })).toEqual(expect.arrayContaining(Object.keys(BLOCKING_STATES)));
   for (const { cells } of ROWS) expect(cells).toHaveLength(Object.keys(STATES).length);
+});
+
+it.each(Object.keys(UNSETTLED_STATES))('keeps a scheduled job out in state %s, but not a manual one', async (state) => {
+  const fleet = await Fleet.deploy();
+  UNSETTLED_STATES[state](fleet);
+  const run = (trigger: string) => fleet.sim.run(runJob(fleet.ctx, stack, 'say', { signal, trigger }));
+  await expect(run('schedule')).rejects.toMatchObject({ code: 'LOCK_HELD' });
+  expect(await run('cli')).toMatchObject({ outcome: 'succeeded' });
 });
 
 describe.each(ROWS)('$name', ({ name, cells }) => {

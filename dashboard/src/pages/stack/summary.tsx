@@ -14,6 +14,7 @@ import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { formatReason, shortenIds } from '../../status/labels.ts';
+import { PROTECTION } from '../../status/protection.ts';
 import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
@@ -113,7 +114,8 @@ function LeftBehindBanner({ messages, actions }: { readonly messages: readonly s
 }
 
 export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
-  const { name: stack, node, applied, lastRun, lastRehearsal, holds, backup, conditions } = status;
+  const { name: stack, node, applied, lastRun, lastRehearsal, holds, conditions } = status;
+  const [unprotected] = status.protection?.warnings ?? [];
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
   const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
@@ -149,13 +151,13 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
       {status.leftBehind && (
         <LeftBehindBanner messages={status.leftBehind.map(({ message }) => message)} actions={actions} />
       )}
-      {(backup?.failing || backup?.overdueSinceMs) && (
+      {unprotected && (
         <Banner
           tone="warn"
-          title={backup.failing ? 'Backups are failing' : 'A backup is overdue'}
+          title={`Backups: ${PROTECTION[unprotected.kind].label.toLowerCase()}`}
           action={<BannerLink href={stackHref(stack, 'backups')}>Show backups</BannerLink>}
         >
-          {backup.failing?.message}
+          {unprotected.message}
         </Banner>
       )}
       <StackUpdateBanner stack={status} />

@@ -1,0 +1,24 @@
+// Detects the states in which earlier work has left a stack unfit for a job that nobody watches.
+import type { OpenPhase } from '../../core/hook/open-phase.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/** Whether the deployed version would meet the data or the files of a newer one. */
+export function isHalfDeployed({ store }: Dependencies, stack: string): boolean {
+  const attempt = store.attempt(stack);
+  if (attempt === null || attempt.operation === 'heal') return false;
+  return attempt.touched === true || attempt.completedPhases.length > 0;
+}
+
+/** Whether an open post phase is due, and no request will end it. */
+export const isPhaseDue = ({ state, clock }: Dependencies, { request, retryAtMs }: OpenPhase): boolean =>
+  retryAtMs <= clock.nowMs() && (request === undefined || state.request.intents.get(request) === null);
+
+/** Whether hooks have yet to end, or services that a backup or restart has stopped have yet to start. */
+export function hasUnfinishedWork(deps: Dependencies, stack: string): boolean {
+  const { hookJournal, stack: records } = deps.state;
+  return (
+    records.quiesced.get(stack) !== null ||
+    records.openPhases.list(`${stack}/`).some((phase) => isPhaseDue(deps, phase)) ||
+    hookJournal.all().some(({ run }) => run.stack === stack)
+  );
+}
