@@ -37,6 +37,11 @@ export interface StatOptions {
   readonly isControllers?: boolean;
 }
 
+export interface WalkOptions {
+  /** Lists only the path and its own entries. */
+  readonly isShallow?: boolean;
+}
+
 /** Paths are absolute. A method that cannot find the answer throws HOST_FILE_UNREADABLE, DISK_TIMEOUT or the engine's error. */
 export interface HostPaths {
   /** Follows links. Null means only that the path does not exist. */
@@ -44,7 +49,7 @@ export interface HostPaths {
   /** Like `stat`, but a dangling link at or above the path throws OVERLAY_UNAVAILABLE: its disk may be unmounted. */
   inspect(path: string): Promise<MountSourceInfo | null>;
   /** Lazily lists the path and everything below it except `.git`. Links below the path are not followed. */
-  walk(path: string): AsyncIterable<HostEntry>;
+  walk(path: string, options?: WalkOptions): AsyncIterable<HostEntry>;
 }
 
 export interface HostSides {

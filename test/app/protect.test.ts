@@ -1,18 +1,20 @@
 // Tests on the simulator what `windlass protect` proposes, and what it leaves alone.
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { App } from '../../src/app/app.ts';
 import { checkBackups } from '../../src/app/system/doctor/backup-check.ts';
 import type { Checkout } from '../../src/core/init/checkout.ts';
+import { getBackupSettings } from '../../src/operations/archive/backup-settings.ts';
 import type { Installation } from '../../src/ports/installation.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
 import { pinTo, SwarmDataWorld } from '../sim/swarm-data-world.ts';
 
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
+const LARGE_BYTES = 2 * 1024 ** 3;
 const call = { signal: never, stop: never, trigger: 'cli', note() {} };
 let world: RestoreWorld;
 let host: string;
@@ -56,14 +58,14 @@ function openApp(redact = world.sim.deps.redact): App {
   return new App({ ...deps, redact, installation, settings: { ...deps.settings, hostRoots: readRoots() } });
 }
 
-async function protect(app = openApp()) {
+async function protect(app = openApp(), stacks: readonly string[] = []) {
   const checkout: Partial<Checkout> = {
     links: [],
     exists: (path) => path in files,
     read: (path) => files[path] ?? { refused: 'missing' },
   };
   const { result, details } = await world.sim.run(
-    app.backups.protect({ checkout: checkout as Checkout, stacks: [] }, call),
+    app.backups.protect({ checkout: checkout as Checkout, stacks }, call),
   );
   for (const { path, after } of details)
     if (path.startsWith('/')) settings = after;
@@ -76,6 +78,7 @@ async function protect(app = openApp()) {
 }
 
 it('covers the data, leaves out the rest, and then changes nothing', async () => {
+  world.mover.folderBytes = LARGE_BYTES;
   world.sim.world.engine.addVolume('old', {});
   world.mounted.set(`${host}/nas`, { id: 'nas', path: '', freeBytes: 0, fileSystem: 'nfs4' });
   const folders = ['uploads', 'movies', 'movies/db', 'nas'].map((name) => `${host}/${name}:/${name}`);
@@ -169,7 +172,7 @@ it.each([
 ])('gives a stack with archives %s', async (_name, stack, key) => {
   await deploy(['data:/data'], stack);
   await windlass(world.sim, ['backup', 'shop']);
-  expect((await protect()).suggestions).toHaveLength(1);
+  expect((await protect()).suggestions.filter(({ path }) => path === 'shop/stack.yaml')).toHaveLength(1);
   expect(readStack().backup).not.toHaveProperty(key);
 });
 
@@ -177,22 +180,143 @@ it.each([
   [false, 'leave-out'],
   [true, 'back-up'],
 ])('leaves out a volume on a share only before the first backup (backed up: %s)', async (isBackedUp, action) => {
+  const sizes = async (name: string) => (name === 'shop_data' ? LARGE_BYTES : 1000);
+  const open = world.payloads.bind(world);
+  vi.spyOn(world, 'payloads').mockImplementation((node) => ({ ...open(node), volumeSizeBytes: sizes }));
+  world.restart();
   await deploy(['data:/movies', 'cache:/cache'], undefined, '{ data: {}, cache: {} }');
   world.driverOpts.set(world.sim.world.engine.volumes.get('shop_data')!, { type: 'nfs', device: ':/films' });
   if (isBackedUp) await windlass(world.sim, ['backup', 'shop']);
   expect((await protect()).actions).toEqual({ data: action, cache: 'back-up' });
 });
 
-it('puts a shared folder into the archives of both stacks, and skips a stack without data', async () => {
-  await deploy([`${host}/uploads:/files`]);
-  await deploy([`${host}/uploads:/files:ro`], undefined, '{}', 'cdn');
-  await deploy(['/:/host:ro'], undefined, '{}', 'monitor');
-  expect((await protect()).stacks).toMatchObject([
-    { stack: 'cdn', stops: [] },
-    { stack: 'shop', stops: ['web'] },
-  ]);
-  expect(readStack('cdn').backup.hostPaths).toEqual([`${host}/uploads`]);
-  expect(readStack('monitor')).toBeNull();
+describe('a shared folder', () => {
+  const mount = (name: string, path: string, mode = 'rw', stack?: string) =>
+    deploy([`${host}/${path}:/files:${mode}`], stack, '{}', name);
+
+  it('goes to its writer, under whatever name the reader has it', async () => {
+    symlinkSync('uploads', `${host}/link`);
+    await mount('shop', 'uploads');
+    await mount('cdn', 'link', 'ro');
+    await deploy(['/:/host:ro'], undefined, '{}', 'monitor');
+    expect((await protect()).stacks).toMatchObject([
+      { stack: 'cdn', stops: [], places: [{ action: 'leave-out', owner: 'shop' }] },
+      { stack: 'shop', stops: ['web'] },
+    ]);
+    expect(readStack().backup.hostPaths).toEqual([`${host}/uploads`]);
+    expect(readStack('cdn')).toBeNull();
+    expect(readStack('monitor')).toBeNull();
+  });
+
+  it.each(['ro', 'rw'])('goes to only one of two stacks that mount it %s', async (mode) => {
+    await mount('blog', 'uploads', mode);
+    await mount('shop', 'uploads', mode);
+    expect((await protect()).stacks).toMatchObject([
+      { places: [{ action: 'back-up' }] },
+      { places: [{ owner: 'blog' }] },
+    ]);
+    await commit();
+    expect((await protect()).changes).toEqual([]);
+  });
+
+  it("is cut out of a reader's folder around it", async () => {
+    mkdirSync(`${host}/uploads/anna`);
+    await mount('shop', 'uploads/anna');
+    await mount('cdn', 'uploads', 'ro');
+    await protect();
+    expect(readStack().backup.hostPaths).toEqual([`${host}/uploads/anna`]);
+    expect(readStack('cdn').backup.exclude).toEqual({ [`${host}/uploads`]: ['anna'] });
+  });
+
+  it('goes to the reader if its writer has opted out', async () => {
+    await mount('shop', 'uploads', 'rw', 'backup: { schedule: never }');
+    await mount('cdn', 'uploads', 'ro');
+    await protect();
+    expect(readStack('cdn').backup.hostPaths).toEqual([`${host}/uploads`]);
+    expect(readStack().backup).toEqual({ schedule: 'never' });
+  });
+
+  it('is uncovered if only its reader is selected', async () => {
+    await mount('shop', 'uploads');
+    await mount('cdn', 'uploads', 'ro');
+    expect(await protect(openApp(), ['cdn'])).toMatchObject({ changes: [], actions: { uploads: 'uncovered' } });
+  });
+
+  it('stays in the backups of a reader that already lists it', async () => {
+    await mount('shop', 'uploads');
+    await mount('cdn', 'uploads', 'ro', `backup: { hostPaths: [${host}/uploads] }`);
+    expect((await protect()).suggestions).toMatchObject([{ path: 'cdn/stack.yaml' }]);
+    expect(readStack('cdn').backup).not.toHaveProperty('volumes');
+    expect(readStack().backup.hostPaths).toEqual([`${host}/uploads`]);
+  });
+});
+
+describe('a media folder', () => {
+  async function protectLibrary(name: string, paths: readonly string[]) {
+    for (const path of paths) {
+      mkdirSync(dirname(join(host, name, path)), { recursive: true });
+      writeFileSync(join(host, name, path), '');
+    }
+    files['shop/compose.yaml'] =
+      `services: { jellyfin: { image: "windlass-test/busybox:1", volumes: ["${host}/${name}:/media:ro"] } }\n`;
+    await commit();
+    return (await protect()).actions;
+  }
+
+  it.each<[string, string, string[], string[]]>([
+    ['photos beside films', 'media', ['Movies/a/a.mp4', 'Photos/a.jpg', 'Home Videos/a.avi'], ['media/Movies']],
+    ['an unknown folder', 'media', ['tv/a/a.mp4', 'Grandma/a.mp4', 'Stuff/a.mkv'], ['media/Stuff', 'media/tv']],
+    ['a loose file', 'media', ['music/a.mp3', 'wedding.mp4'], ['media/music']],
+    ['photos further down', 'media', ['library/films/a.mp4', 'library/pictures/a.jpg'], ['media/library/films']],
+    ['scans under the name of a library', 'media', ['tv/a.mp4', 'music/a.pdf'], ['media/tv']],
+    ['only libraries', 'media', ['Movies/a.mp4', 'TV/a.mp4'], ['media']],
+    ['titles that sound personal', 'tv', ['Family Guy/a.mp4', 'Notes on a Scandal/a.mp4'], ['tv']],
+    ['home videos among titles', 'films', ['Heat/a.mp4', 'Home Videos/a.mp4'], ['films/Heat']],
+  ])('that is large and has %s', async (_name, folder, paths, omitted) => {
+    world.mover.folderBytes = LARGE_BYTES;
+    const actions = await protectLibrary(folder, paths);
+    expect(Object.keys(actions).filter((place) => actions[place] === 'leave-out')).toEqual(omitted);
+    expect(await protect()).toMatchObject({ changes: [], actions });
+  });
+
+  it.each([
+    ['a.mp3', 'back-up'],
+    ['a.mkv', 'leave-out'],
+  ])('that is small is judged by its files (%s)', async (file, action) => {
+    expect(await protectLibrary('music', [file])).toEqual({ music: action });
+  });
+});
+
+describe("the fleet's defaults", () => {
+  const readSettings = async (name: string) =>
+    getBackupSettings((await world.ctx.reader.read(await world.sim.source.fetch())).fleet.stacks.get(name)!);
+
+  it('give a later stack its backups, unless it has a schedule of its own', async () => {
+    await deploy(['data:/data']);
+    await protect();
+    await deploy(['data:/data'], undefined, undefined, 'blog');
+    await deploy(['data:/data'], 'backup: { schedule: "0 0 * * 0" }', undefined, 'wiki');
+    await deploy(['data:/data'], 'backup: { schedule: never }', undefined, 'scratch');
+    expect(await readSettings('blog')).toEqual(parse(files['fleet.yaml']!).defaults.backup);
+    expect(await readSettings('wiki')).toEqual({ schedule: '0 0 * * 0' });
+    expect(await readSettings('scratch')).toEqual({});
+    await protect();
+    expect(readStack('blog')).not.toHaveProperty('backup');
+  });
+
+  it('are not written if they would start the retention of existing archives', async () => {
+    await deploy(['data:/data'], 'backup: { keep: { last: 1 } }');
+    await windlass(world.sim, ['backup', 'shop']);
+    await protect();
+    expect(files).not.toHaveProperty(['fleet.yaml']);
+  });
+
+  it('are checked like the schedule of a stack', async () => {
+    files['fleet.yaml'] = 'apiVersion: windlass/v1\nkind: Fleet\ndefaults: { backup: { schedule: "0 5 31 2 *" } }\n';
+    world.sim.source.push(files);
+    const { fleet } = await world.ctx.reader.read(await world.sim.source.fetch());
+    expect(fleet.diagnostics).toMatchObject([{ severity: 'error', place: { file: 'fleet.yaml', line: 3 } }]);
+  });
 });
 
 it('edits the file of several copies once', async () => {
@@ -200,7 +324,7 @@ it('edits the file of several copies once', async () => {
   await deploy(['data:/data'], 'nodes: [local, attic]');
   const { stacks, changes } = await protect();
   expect(stacks.map(({ stack }) => stack)).toEqual(['shop', 'shop@attic']);
-  expect(changes.map(({ path }) => path)).toEqual(['shop/stack.yaml']);
+  expect(changes.map(({ path }) => path)).toEqual(['fleet.yaml', 'shop/stack.yaml']);
 });
 
 it('goes on after a stack whose file is invalid', async () => {
@@ -209,13 +333,15 @@ it('goes on after a stack whose file is invalid', async () => {
   files['blog/stack.yaml'] = `${STACK}backup: [`;
   expect(await protect()).toMatchObject({
     skipped: [{ stack: 'blog', code: 'EDIT_REFUSED' }],
-    changes: [{ path: 'shop/stack.yaml' }],
+    changes: [{ path: 'fleet.yaml' }, { path: 'shop/stack.yaml' }],
   });
 });
 
 it('lists no host folder without a windlass.yaml, or if its path is a secret', async () => {
   await deploy([`${host}/uploads:/uploads`]);
-  expect((await protect(openApp((text) => text.replaceAll(host, '***')))).changes).toEqual([]);
+  expect((await protect(openApp((text) => text.replaceAll(host, '***')))).changes).toMatchObject([
+    { path: 'fleet.yaml' },
+  ]);
   settings = null;
   expect(await protect()).toMatchObject({ changes: [], actions: { uploads: 'uncovered' } });
 });

@@ -5,7 +5,7 @@ import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
-import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
+import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo, WalkOptions } from '../../ports/host-files.ts';
 import { closeInBackground, listFromDisk, openFromDisk, readFromDisk } from './disk-calls.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -81,9 +81,9 @@ export class LocalHostFiles implements HostFiles {
     return readFromDisk(path, () => inspectPath(path));
   }
 
-  async *walk(path: string): AsyncIterable<HostEntry> {
+  async *walk(path: string, { isShallow }: WalkOptions = {}): AsyncIterable<HostEntry> {
     const root = await findRealPath(path);
-    if (root !== null) yield* walkBelow(root, '');
+    if (root !== null) yield* walkBelow(root, '', isShallow);
   }
 
   async #isAllowed(target: string): Promise<boolean> {
@@ -135,7 +135,7 @@ export function getFileKind(stats: EntryStats): HostFileStat['kind'] {
   return stats.isDirectory() ? 'directory' : 'other';
 }
 
-async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> {
+async function* walkBelow(root: string, path: string, isShallow = false): AsyncIterable<HostEntry> {
   const absolute = join(root, path);
   const stats = await unlessMissing(
     absolute,
@@ -151,8 +151,9 @@ async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> 
       mode: Number(stats.mode),
       blobId: () => hashFileAsBlob(absolute, stats),
     };
-    if (directory === null) return;
-    for await (const { name } of listFromDisk(directory)) if (name !== '.git') yield* walkBelow(root, join(path, name));
+    if (directory === null || (isShallow && path !== '')) return;
+    for await (const { name } of listFromDisk(directory))
+      if (name !== '.git') yield* walkBelow(root, join(path, name), isShallow);
   } finally {
     closeInBackground(directory);
   }

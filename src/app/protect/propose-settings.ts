@@ -1,19 +1,38 @@
 // Turns the survey of the stacks that share one settings file into the edits of that file.
-import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
-import { type Decision, decidePlace, type Place } from '../../core/protect/decide-place.ts';
+import { type DataKind, DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
+import {
+  type Decision,
+  decidePlace,
+  listNewParts,
+  type Place,
+  type PlaceContext,
+} from '../../core/protect/decide-place.ts';
 import { proposeRoutine } from '../../core/protect/propose-routine.ts';
+import { isLarge } from '../../core/protect/subfolders.ts';
 import { formatSourceGlob } from '../../core/spec/backup-selection.ts';
 import type { YamlEdit } from '../../core/spec/edit-yaml.ts';
-import { hasDumpJobs, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { type BackupConfig, hasDumpJobs, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
 import type { StackFile } from './stack-file.ts';
+import { MAX_PARTS } from './survey-contents.ts';
 import type { Server } from './survey-servers.ts';
 
 export interface Survey {
   readonly declared: LoadedStack;
   readonly places: readonly Place[];
   readonly servers: readonly Server[];
+}
+
+/** The stacks that share one settings file. */
+export interface FileSurvey {
+  readonly file: StackFile;
+  readonly stacks: readonly Survey[];
+  readonly hasArchives: boolean;
+  readonly hasSettingsFile: boolean;
+  /** What the checkout's fleet.yaml sets. */
+  readonly setsSafeUpdates: boolean;
+  readonly backupDefaults: BackupConfig | undefined;
 }
 
 export interface Proposal {
@@ -23,52 +42,70 @@ export interface Proposal {
   readonly suggestions: readonly string[];
 }
 
-export function proposeSettings(
-  { path, document }: StackFile,
-  surveys: readonly Survey[],
-  facts: { readonly hasArchives: boolean; readonly hasSettingsFile: boolean; readonly setsSafeUpdates: boolean },
-): Proposal {
-  const { declared } = surveys[0]!;
+function toContext({ file: { document }, stacks, hasArchives, hasSettingsFile }: FileSurvey): PlaceContext {
+  const { declared } = stacks[0]!;
   const app = loadBackupSpec(declared);
-  const settings = mergeBackupSettings(app, document.backup ?? null);
-  const places = surveys.flatMap((survey) => survey.places);
-  const context = {
-    places,
-    hasBackups: facts.hasArchives || Boolean(document.backup ?? declared.backup ?? settings.schedule),
+  const committed = declared.inheritsBackupSchedule ? null : declared.backup;
+  return {
+    places: stacks.flatMap(({ places }) => places),
+    hasBackups: hasArchives || Boolean(document.backup ?? committed ?? app?.schedule),
     mayExclude: !app?.volumes && !app?.databases && !hasDumpJobs(app),
-    hasSettingsFile: facts.hasSettingsFile,
+    hasSettingsFile,
   };
-  const decisions = new Map(places.map((place) => [place, decidePlace(place, context)]));
+}
+
+export function decidePlaces(survey: FileSurvey): Proposal['decisions'] {
+  const context = toContext(survey);
+  return new Map(context.places.map((place) => [place, decidePlace(place, context)]));
+}
+
+/** Whether a backup has the place once the decision is committed. */
+export const isHeld = ({ verdict }: Place, decision: Decision | undefined): boolean =>
+  decision?.change === 'include' ||
+  verdict.reason === 'missing' ||
+  (verdict.status === 'captured' && decision?.change !== 'exclude');
+
+export function proposeSettings(survey: FileSurvey): Proposal {
+  const { stacks: surveys, hasArchives } = survey;
+  const { path, document } = survey.file;
+  const { declared } = surveys[0]!;
+  const settings = mergeBackupSettings(loadBackupSpec(declared), document.backup ?? null);
+  const context = toContext(survey);
+  const { places } = context;
+  const decisions = decidePlaces(survey);
   const select = (change: Decision['change']) => places.filter((place) => decisions.get(place)?.change === change);
   const [included, excluded] = [select('include'), select('exclude')];
-  const held = places.filter(
-    (place) =>
-      included.includes(place) ||
-      place.verdict.reason === 'missing' ||
-      (place.verdict.status === 'captured' && !excluded.includes(place)),
-  );
+  const held = places.filter((place) => isHeld(place, decisions.get(place)));
   const unlisted = included.filter(({ verdict }) => verdict.reason === 'not-included');
   const hostPaths = unlisted.flatMap(({ type, source }) => (type === 'external-volume' ? [] : source));
   const volumes = unlisted.flatMap(({ type, location }) => (type === 'external-volume' ? location.name : []));
+  // `settings` lacks a drill that is switched off.
+  const own = { ...(!declared.inheritsBackupSchedule && declared.backup), ...settings, ...document.backup };
   const routine =
     held.length === 0
       ? { edits: [], suggestions: [] }
       : proposeRoutine({
           file: path,
-          settings: { ...declared.backup, ...settings },
+          settings: own,
+          inherited: own.schedule === undefined ? survey.backupDefaults : undefined,
           hooks: { ...declared.hooks, ...document.hooks },
-          hasArchives: facts.hasArchives,
-          setsSafeUpdates: facts.setsSafeUpdates || (document.safeUpdates ?? declared.safeUpdates) !== undefined,
+          hasArchives,
+          setsSafeUpdates: survey.setsSafeUpdates || (document.safeUpdates ?? declared.safeUpdates) !== undefined,
         });
-  const couldLeaveOut = select('suggest-exclusion').flatMap(({ kind, location }) =>
-    isDispensable(kind)
-      ? `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\`: it looks like ${DISPENSABLE[kind]}`
+  const couldLeaveOut = select('suggest-exclusion').map(
+    ({ kind, location, owner }) =>
+      `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\`: ${explainOmission(kind, owner?.stack)}`,
+  );
+  const listedTwice = held.flatMap(({ owner, isListed, location }) =>
+    owner?.isBackedUp && isListed
+      ? `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\`: ${explainOmission('data', owner.stack)}`
       : [],
   );
+  const parts = proposeParts(held, context, document.backup?.exclude);
   return {
     decisions,
     roots: included.flatMap(({ needsRoot, realPath }) => (needsRoot ? realPath : [])),
-    suggestions: [...new Set(couldLeaveOut), ...routine.suggestions],
+    suggestions: [...new Set([...couldLeaveOut, ...listedTwice, ...parts.suggestions]), ...routine.suggestions],
     edits: [
       ...proposeDatabases(surveys, held),
       ...extendList(['backup', 'hostPaths'], settings.hostPaths, hostPaths),
@@ -78,9 +115,39 @@ export function proposeSettings(
         settings.volumes?.exclude,
         excluded.map(({ location }) => formatSourceGlob(location)),
       ),
+      ...parts.edits,
       ...routine.edits,
     ],
   };
+}
+
+const explainOmission = (kind: DataKind, owner: string | undefined): string =>
+  owner === undefined && isDispensable(kind) ? `it looks like ${DISPENSABLE[kind]}` : `it belongs to ${owner}`;
+
+/** Excludes subfolders only from a place that no backup has held so far. */
+function proposeParts(
+  held: readonly Place[],
+  context: PlaceContext,
+  present: BackupConfig['exclude'] = {},
+): Pick<Proposal, 'edits' | 'suggestions'> {
+  const edits: YamlEdit[] = [];
+  const suggestions: string[] = [];
+  for (const [glob, copies] of Map.groupBy(held, ({ location }) => formatSourceGlob(location))) {
+    // The copies of a stack share the setting, so all of them must agree on a part.
+    const [first = [], ...others] = copies.map((place) => (place.isSecret ? [] : listNewParts(place, context)));
+    const parts = first.filter(({ path }) => others.every((list) => list.some((other) => other.path === path)));
+    const isFirstBackup = copies.every(
+      ({ verdict, isListed }) => !isListed && (verdict.status !== 'captured' || !context.hasBackups),
+    );
+    const before = Object.hasOwn(present, glob) ? present[glob]! : [];
+    const paths = parts.map(({ path }) => path).slice(0, MAX_PARTS - before.length);
+    if (isFirstBackup) edits.push(...extendList(['backup', 'exclude', glob], before, paths));
+    else
+      for (const { path, kind, owner, sizeBytes } of parts)
+        if (owner !== undefined || isLarge(sizeBytes))
+          suggestions.push(`add ${path} to \`backup.exclude\` of ${glob}: ${explainOmission(kind, owner)}`);
+  }
+  return { edits, suggestions };
 }
 
 /** Every copy must be able to make the dump, and to archive the storage that a replay fills. */

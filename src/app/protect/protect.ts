@@ -7,36 +7,43 @@ import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
+import type { Claim } from '../../core/protect/assign-owners.ts';
 import { classifyPlace, isDispensable } from '../../core/protect/classify.ts';
 import type { FileChange, FileEdit, ProtectReport, StackReport, StoreRoom } from '../../core/protect/report.ts';
 import { editYaml, type YamlEdit } from '../../core/spec/edit-yaml.ts';
-import { mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { type BackupConfig, isOptedOut as hasNoSchedule, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import type { Stack } from '../../core/spec/kinds/stack.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
 import { listWriters } from '../../operations/backup/capture/live-mounts.ts';
 import { type NextBackup, planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import { createLinkResolver } from '../../operations/backup/capture/resolve-links.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { isExcludedPath } from '../../operations/restore/switch/excluded-paths.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { listFleetMounts } from '../../operations/storage/fleet-mounts.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { isInInventory, listInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Call, Detailed } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
-import { extendList, type Proposal, proposeSettings, type Survey } from './propose-settings.ts';
+import { type FleetProposal, proposeFleetDefaults } from './fleet-defaults.ts';
+import { extendList, type FileSurvey, type Proposal, proposeSettings, type Survey } from './propose-settings.ts';
 import { isBackedUp, reportStack } from './report-stack.ts';
+import { sharePlaces } from './share-places.ts';
 import {
   EMPTY_STACK,
   locateStackFile,
+  readFleetDefault,
   readStackFile,
   requireValid,
   type StackFile,
-  setsFleetDefault,
 } from './stack-file.ts';
-import { readSigns, surveyPlaces } from './survey-places.ts';
+import { locateData, readSigns, surveyPlaces } from './survey-places.ts';
 import { surveyServers } from './survey-servers.ts';
 
 const CONCURRENCY = 4;
@@ -65,7 +72,7 @@ interface Run {
 }
 
 type EditedFile = FileEdit & { readonly edits: readonly YamlEdit[] };
-type ProposedFile = EditedFile & Proposal & { readonly reports: readonly StackReport[] };
+type ProposedFile = EditedFile & Proposal & { readonly reports: readonly StackReport[]; readonly document: Stack };
 
 export async function proposeProtection(
   ctx: OperationContext,
@@ -91,34 +98,59 @@ export async function proposeProtection(
   ].filter((copies) => selected.length === 0 || copies.some((name) => selected.includes(name)));
   note(`measuring the data of ${plural(groups.flat().length, 'stack')}`);
   const run = { ctx, checkout, archives, signal, deployed: await readDeployed(ctx, checkout, names, declared, signal) };
-  const outcomes = new Map<readonly string[], ProposedFile | Fault>();
-  await forEachConcurrently(groups, CONCURRENCY, async (copies) => {
-    outcomes.set(copies, await proposeFile(run, copies).catch((error: unknown) => toFault(error, signal)));
-  });
-
-  const proposed: ProposedFile[] = [];
   const skipped: ProtectReport['skipped'][number][] = [];
-  for (const copies of groups) {
-    const outcome = outcomes.get(copies)!;
-    if (outcome instanceof Fault)
-      skipped.push(...copies.map((stack) => ({ stack, code: outcome.code, message: outcome.message })));
-    else proposed.push(outcome);
+  async function forEachFile<T, Result>(
+    items: readonly T[],
+    listCopies: (item: T) => readonly string[],
+    work: (item: T) => Promise<Result>,
+  ): Promise<readonly Result[]> {
+    const outcomes = new Map<T, Result | Fault>();
+    await forEachConcurrently(items, CONCURRENCY, async (item) => {
+      outcomes.set(item, await work(item).catch((error: unknown) => toFault(error, signal)));
+    });
+    return items.flatMap((item): readonly Result[] => {
+      const outcome = outcomes.get(item)!;
+      if (!(outcome instanceof Fault)) return [outcome];
+      skipped.push(...listCopies(item).map((stack) => ({ stack, code: outcome.code, message: outcome.message })));
+      return [];
+    });
   }
+  const listCopies = ({ stacks }: FileSurvey): readonly string[] => stacks.map(({ declared }) => declared.name);
+  const isWanted = (copies: readonly string[]): boolean => !copies.some((name) => isOptedOut(run, name));
+  const surveyed = await forEachFile(
+    groups.filter(isWanted),
+    (copies) => copies,
+    (copies) => surveyFile(run, copies),
+  );
+  const examined = surveyed.flatMap(listCopies);
+  const bystanders = await listBystanders(
+    run,
+    names.filter((name) => !examined.includes(name) && !isOptedOut(run, name)),
+  );
+  const proposed = await forEachFile(sharePlaces(surveyed, bystanders), listCopies, (survey) =>
+    proposeFile(run, survey),
+  );
+  // A default would also give backups to the stacks that were not selected, and stop their services.
+  const fleet = selected.length > 0 ? { files: [], suggestions: [] } : proposeDefaults(run, declared, proposed);
   const stacks = proposed.flatMap(({ reports }) => reports).filter(({ places }) => places.length > 0);
   const files = [
     ...(await allowRoots(
       ctx,
       proposed.flatMap(({ roots }) => roots),
     )),
+    ...fleet.files,
     ...proposed,
   ].filter(({ edits }) => edits.length > 0);
   return {
     result: {
       stacks,
-      skipped,
+      skipped: skipped.sort((a, b) => (a.stack < b.stack ? -1 : 1)),
       store: judgeRoom(stacks, archives, await store.freeBytes().catch(ignoreFault)),
       changes: files.map(toChange),
-      suggestions: proposed.flatMap(({ path, suggestions }) => suggestions.map((message) => ({ path, message }))),
+      suggestions: [
+        ...proposed.flatMap(({ path, suggestions }) => suggestions.map((message) => ({ path, message }))),
+        ...fleet.suggestions,
+      ],
     },
     details: files,
   };
@@ -167,34 +199,97 @@ async function readDeployed(
   return deployed;
 }
 
-async function proposeFile(run: Run, names: readonly string[]): Promise<ProposedFile> {
-  const {
-    ctx: { deps },
-    checkout,
-    archives,
-    signal,
-  } = run;
+/** A stack with `backup.schedule: never` gets no proposal, and owns no data. */
+function isOptedOut({ deployed }: Run, name: string): boolean {
+  const stack = deployed.get(name)!;
+  return !(stack instanceof Fault) && hasNoSchedule(loadBackupSpec(stack.declared), stack.file.document.backup ?? null);
+}
+
+/** A damaged archive may be of any stack. */
+const hasArchives = ({ ctx, archives }: Run, stack: string): boolean =>
+  archives.some(({ kind }) => kind === 'damaged') ||
+  countArchives(archives, stack) > 0 ||
+  ctx.deps.state.stack.lastBackups.get(stack) !== null;
+
+async function surveyFile(run: Run, names: readonly string[]): Promise<FileSurvey> {
   const copies = names.map((name) => {
     const copy = run.deployed.get(name)!;
     if (copy instanceof Fault) throw copy;
     return copy;
   });
-  const surveys: Survey[] = [];
-  for (const copy of copies) surveys.push(await surveyStack(run, copy));
-  const { file } = copies[0]!;
-  const proposal = proposeSettings(file, surveys, {
-    // A damaged archive may be of any stack.
-    hasArchives:
-      archives.some(({ kind }) => kind === 'damaged') ||
-      names.some((name) => countArchives(archives, name) > 0 || deps.state.stack.lastBackups.get(name) !== null),
-    hasSettingsFile: Boolean(deps.installation?.layout.settingsPath),
-    setsSafeUpdates: setsFleetDefault(checkout, 'safeUpdates'),
-  });
+  const stacks: Survey[] = [];
+  for (const copy of copies) stacks.push(await surveyStack(run, copy));
+  return {
+    file: copies[0]!.file,
+    stacks,
+    hasArchives: names.some((name) => hasArchives(run, name)),
+    hasSettingsFile: Boolean(run.ctx.deps.installation?.layout.settingsPath),
+    setsSafeUpdates: readFleetDefault(run.checkout, 'safeUpdates') !== undefined,
+    backupDefaults: readFleetDefault(run.checkout, 'backup') as BackupConfig | undefined,
+  };
+}
+
+/** Lists what the stacks that are not examined mount, because they may own data that the others read. */
+async function listBystanders({ ctx, deployed }: Run, names: readonly string[]): Promise<readonly Claim[]> {
+  const claims: Claim[] = [];
+  for (const { stack, uses } of listFleetMounts(ctx.deps).filter(({ stack }) => names.includes(stack))) {
+    const known = deployed.get(stack)!;
+    const base = { stack, file: stack, isGeneral: false, preference: 8, holds: () => false };
+    if (known instanceof Fault) {
+      for (const { location, isWritable } of uses)
+        if (location.swarmNode === undefined) claims.push({ ...base, address: location, isWritable });
+      continue;
+    }
+    // Only a survey finds the Swarm node that has the data.
+    if (known.next.subject.resolved.desired.swarm) continue;
+    const isScheduled = known.next.settings.schedule !== undefined || known.declared.inheritsBackupSchedule === true;
+    const resolve = createLinkResolver(known.next.dataCtx);
+    for (const data of known.next.capture.locations)
+      claims.push({
+        ...base,
+        address: await resolve(locateData(known.next, data, getNodeName(stack))),
+        isWritable: listWriters(data.mounts).length > 0,
+        holds: (path) =>
+          isScheduled &&
+          data.verdict?.status === 'captured' &&
+          (path === '' || !isExcludedPath(data.capture?.exclude ?? [], path)),
+      });
+  }
+  return claims;
+}
+
+async function proposeFile({ ctx, signal }: Run, survey: FileSurvey): Promise<ProposedFile> {
+  const { file, backupDefaults } = survey;
+  const proposal = proposeSettings(survey);
   const after = editYaml(file.path, file.text ?? EMPTY_STACK, proposal.edits);
   const document = requireValid('Stack', file.path, after);
   const reports: StackReport[] = [];
-  for (const survey of surveys) reports.push(await reportStack(run.ctx, survey, proposal, document, signal));
-  return { ...proposal, path: file.path, before: file.text, after, reports };
+  for (const stack of survey.stacks)
+    reports.push(await reportStack(ctx, stack, proposal, { document, backupDefaults }, signal));
+  return { ...proposal, path: file.path, before: file.text, after, document, reports };
+}
+
+function proposeDefaults(
+  run: Run,
+  declared: ReadonlyMap<string, LoadedStack>,
+  proposed: readonly ProposedFile[],
+): FleetProposal {
+  const unscheduled = [...declared.values()].flatMap(({ name, ...stack }) => {
+    const file = proposed.find(({ reports }) => reports.some((report) => report.stack === name));
+    const known = run.deployed.get(name);
+    const own = (file?.document ?? (known instanceof Fault ? undefined : known?.file.document) ?? stack).backup;
+    const isScheduled = (own?.schedule ?? loadBackupSpec(declared.get(name)!)?.schedule) !== undefined;
+    const hasOwnArchives =
+      countArchives(run.archives, name) > 0 || run.ctx.deps.state.stack.lastBackups.get(name) !== null;
+    return !isScheduled && hasOwnArchives ? name : [];
+  });
+  try {
+    return proposeFleetDefaults(run.checkout, unscheduled);
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    const message = `set \`defaults.backup.schedule\` to back up new stacks; ${error.message}`;
+    return { files: [], suggestions: [{ path: 'fleet.yaml', message }] };
+  }
 }
 
 async function surveyStack({ deployed, signal }: Run, { declared, file, next, model }: Deployed): Promise<Survey> {

@@ -2,25 +2,26 @@
 import { listDatabases } from '../../core/databases/declared.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
-import type { Place } from '../../core/protect/decide-place.ts';
+import type { Part, Place } from '../../core/protect/decide-place.ts';
 import { countKeptArchives } from '../../core/protect/propose-routine.ts';
 import type { PlaceReport, StackReport } from '../../core/protect/report.ts';
-import { formatSourceGlob } from '../../core/spec/backup-selection.ts';
+import { formatSourceGlob, listExcludedPaths } from '../../core/spec/backup-selection.ts';
 import { mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
 import { chooseQuiesceModes } from '../../operations/backup/backup-sources.ts';
 import { listServices } from '../../operations/backup/capture/live-mounts.ts';
 import { planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
-import type { Proposal, Survey } from './propose-settings.ts';
+import type { FileSurvey, Proposal, Survey } from './propose-settings.ts';
 
 /** `document` has the proposed settings. */
 export async function reportStack(
   ctx: OperationContext,
   { declared, places, servers }: Survey,
   { decisions, roots }: Proposal,
-  document: Stack,
+  { document, backupDefaults }: { readonly document: Stack } & Pick<FileSurvey, 'backupDefaults'>,
   signal: AbortSignal,
 ): Promise<StackReport> {
   const proposed = mergeBackupSettings(loadBackupSpec(declared), document.backup ?? null);
@@ -56,6 +57,22 @@ export async function reportStack(
       isNew: verdict.status !== place.verdict.status,
     };
     const decision = decisions.get(place);
+    const { owner } = place;
+    if (
+      owner &&
+      verdict.status !== 'captured' &&
+      !(verdict.status === 'uncovered' && (place.isWritable || place.isListed))
+    ) {
+      if (owner.isBackedUp)
+        return { ...row, action: 'leave-out', owner: owner.stack, reason: `in the backups of ${owner.stack}` };
+      if (owner.isExamined)
+        return { ...row, action: 'leave-out', reason: `${owner.stack} writes it, and has no backup of it` };
+      return {
+        ...row,
+        action: 'uncovered',
+        reason: `${owner.stack} writes it; run \`windlass protect ${owner.stack}\``,
+      };
+    }
     if (verdict.status === 'uncovered')
       return {
         ...row,
@@ -64,34 +81,62 @@ export async function reportStack(
       };
     if (verdict.reason === 'missing') return { ...row, sizeBytes: 0, action: 'back-up', reason: 'once it exists' };
     if (verdict.status === 'excluded') {
-      const why = isDispensable(kind) ? DISPENSABLE[kind] : 'the settings exclude it';
+      const valuables = place.valuables.length > 0 ? `, although it holds ${formatNameList(place.valuables, 5)}` : '';
+      const why = isDispensable(kind) && place.isExpendable ? DISPENSABLE[kind] : `the settings exclude it${valuables}`;
       return { ...row, action: 'leave-out', reason: why };
     }
     if (obstacle !== null) return { ...row, action: 'uncovered', reason: obstacle };
     const dump = dumped.find(({ folder }) => folder.source === source);
     if (dump) return { ...row, kind: 'database', action: 'dump', isNew: row.isNew || !dump.isDeclared, reason: null };
+    if (isDispensable(kind) && !place.isExpendable) return { ...row, action: 'back-up', reason: 'small' };
     const why = servers.find(({ database }) => kind === 'database' && services.includes(database.service))?.folder;
     return { ...row, action: 'back-up', reason: typeof why === 'string' ? `no dump: ${why}` : null };
   }
 
-  const rows = places.map(describe);
+  const described = places.map(describe);
+  const listParts = (place: Place, index: number): readonly Part[] => {
+    const excluded = isBackedUp(described[index]!) ? listExcludedPaths(proposed, place.location) : [];
+    return place.parts.filter(({ path }) => excluded.includes(path));
+  };
+  const parts = places.map(listParts);
+  const rows = described.map((row, index) => ({ ...row, sizeBytes: subtractParts(row.sizeBytes, parts[index]!) }));
   const isHeld = (place: Place | undefined): boolean => place !== undefined && isBackedUp(rows[places.indexOf(place)]!);
   // A folder's size includes the mounts inside it, so one of those counts only where its fate differs.
   const sizes = places.map((place) => {
+    const own = rows[places.indexOf(place)]!.sizeBytes;
     const outer = places.filter(({ source }) => isStrictlyWithin(place.source, source));
     const parent = outer.toSorted((a, b) => b.source.length - a.source.length)[0];
-    return (Number(isHeld(place)) - Number(isHeld(parent) && parent?.sizeBytes !== null)) * (place.sizeBytes ?? 0);
+    return (Number(isHeld(place)) - Number(isHeld(parent) && parent?.sizeBytes !== null)) * (own ?? 0);
   });
   return {
     stack: declared.name,
-    places: rows,
+    places: rows.flatMap((row, index) => [
+      row,
+      ...parts[index]!.map((part) => describePart(row, places[index]!, part)),
+    ]),
     stops: rows.some(isBackedUp) ? [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service)) : [],
     sizeBytes: Math.max(
       0,
       sizes.reduce((sum, size) => sum + size, 0),
     ),
-    keptArchives: countKeptArchives(proposed.keep),
+    keptArchives: countKeptArchives(proposed.keep ?? (proposed.schedule ? undefined : backupDefaults?.keep)),
   };
 }
+
+const describePart = (
+  row: PlaceReport,
+  { excludedPaths }: Place,
+  { path, kind, sizeBytes, owner }: Part,
+): PlaceReport => ({
+  ...row,
+  ...{ place: `${row.place}/${path}`, kind, sizeBytes, action: 'leave-out', isNew: !excludedPaths.includes(path) },
+  ...(owner === undefined ? { reason: DISPENSABLE[kind] } : { owner, reason: `in the backups of ${owner}` }),
+});
+
+const subtractParts = (totalBytes: number | null, parts: readonly Part[]): number | null =>
+  parts.reduce(
+    (rest, { sizeBytes }) => (rest === null || sizeBytes === null ? null : Math.max(0, rest - sizeBytes)),
+    totalBytes,
+  );
 
 export const isBackedUp = ({ action }: PlaceReport): boolean => action === 'back-up' || action === 'dump';

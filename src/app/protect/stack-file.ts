@@ -32,14 +32,20 @@ export function readStackFile(checkout: Checkout, stack: LoadedStack): StackFile
   const path = locateStackFile(checkout, stack);
   if (!checkout.exists(stack.place.file))
     throw new Fault('NOT_FOUND', `this checkout has no ${stack.place.file}; pull the deployed branch`);
+  const text = readEditableText(checkout, path);
+  return { path, text, document: requireValid('Stack', path, text ?? EMPTY_STACK) };
+}
+
+/** Returns null if the file does not exist yet. */
+export function readEditableText(checkout: Checkout, path: string): string | null {
   const text = checkout.exists(path) ? checkout.read(path) : null;
   if (text !== null && typeof text !== 'string')
     throw new Fault('EDIT_REFUSED', `cannot read ${path}: ${text.refused}`);
   if (checkout.links.includes(path)) throw new Fault('EDIT_REFUSED', `cannot edit ${path}: it is a symbolic link`);
-  return { path, text, document: requireValid('Stack', path, text ?? EMPTY_STACK) };
+  return text;
 }
 
-export function requireValid<Kind extends 'Stack' | 'Controller'>(
+export function requireValid<Kind extends 'Stack' | 'Fleet' | 'Controller'>(
   kind: Kind,
   path: string,
   text: string,
@@ -50,8 +56,8 @@ export function requireValid<Kind extends 'Stack' | 'Controller'>(
   throw new Fault('EDIT_REFUSED', `cannot edit ${path}: line ${place?.line ?? 1}: ${summary}`);
 }
 
-export const setsFleetDefault = (checkout: Checkout, key: string): boolean =>
-  ['fleet.yaml', 'fleet.yml'].some((path) => readKey(checkout, path, ['defaults', key]) !== undefined);
+export const readFleetDefault = (checkout: Checkout, key: string): unknown =>
+  readKey(checkout, 'fleet.yaml', ['defaults', key]) ?? readKey(checkout, 'fleet.yml', ['defaults', key]);
 
 function readKey(checkout: Checkout, path: string, keys: readonly string[]): unknown {
   const text = checkout.read(path);

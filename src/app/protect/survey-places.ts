@@ -1,28 +1,39 @@
 // Looks at each volume and folder of a deployed stack: what it holds, how large it is, and whether a backup could read it.
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import type { Verdict } from '../../core/archive/coverage.ts';
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
-import { classifyPlace, isDispensable, type PlaceSigns } from '../../core/protect/classify.ts';
+import {
+  classifyPlace,
+  type DataKind,
+  findNamedKind,
+  holdsMedia,
+  holdsOwnFiles,
+  isDispensable,
+  isOnlyManaged,
+  type PlaceSigns,
+} from '../../core/protect/classify.ts';
 import type { Place } from '../../core/protect/decide-place.ts';
+import { isLarge } from '../../core/protect/subfolders.ts';
 import { isSystemFolder } from '../../core/protect/system-folders.ts';
 import { listNamedPaths } from '../../core/self-backup/named-paths.ts';
-import { formatSourceGlob, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
+import { formatSourceGlob, listExcludedPaths, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
-import { cleanPath, isNetworkFileSystem, readBacking } from '../../core/storage/location.ts';
-import type { DataLocation } from '../../operations/backup/capture/data-location.ts';
+import { cleanPath, isNetworkFileSystem, type Location, readBacking } from '../../core/storage/location.ts';
+import { type DataLocation, escapeTarGlob } from '../../operations/backup/capture/data-location.ts';
 import { findHostPathObstacle, getNodePaths } from '../../operations/backup/capture/host-roots.ts';
 import type { NextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import { createLinkResolver } from '../../operations/backup/capture/resolve-links.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { locateVolumes } from '../../operations/runtime/swarm/locate-volumes.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
+import { type Mixture, sampleFiles, surveyMixture } from './survey-contents.ts';
 
 const MEASURE_TIMEOUT_MS = 60_000;
 /** The size of what is left out decides little, and a library can take hours to measure. */
-const GLANCE_TIMEOUT_MS = 5_000;
-const MAX_SAMPLED_ENTRIES = 500;
+const GLANCE_TIMEOUT_MS = 10_000;
 /** Volume plugins, and the FUSE file systems that are not local pools such as mergerfs. */
 const REMOTE_STORAGE = /nfs|cifs|sshfs|rclone|s3fs|gluster|davfs/;
 
@@ -60,6 +71,13 @@ export const readSigns = (model: ComposeProject, { location, mounts }: DataLocat
   uses: mounts.map((mount) => ({ ...mount, image: model.services[mount.service]?.image ?? '' })),
 });
 
+/** The links in the result are not resolved yet. */
+export function locateData({ capture }: NextBackup, { source }: DataLocation, node: string): Location {
+  if (source.startsWith('/')) return { kind: 'path', node, path: source };
+  const facts = capture.volumes.find(({ name }) => name === source)?.facts;
+  return { kind: 'volume', node, name: source, ...readBacking(facts?.driver, facts?.driverOpts) };
+}
+
 function mayHoldData({ model }: SurveyInput, { type, source, mounts, verdict, capture }: DataLocation): boolean {
   if (mounts.length === 0 || verdict?.reason === 'encrypted') return false;
   const isWritable = mounts.some((mount) => mount.isWritable);
@@ -80,16 +98,23 @@ async function surveyPlace(
   verdict: Verdict,
 ): Promise<Place> {
   const { next, model, neighbours, signal } = input;
-  const { deps } = holder instanceof Fault ? next.dataCtx : holder;
+  const { deps, node } = holder instanceof Fault ? next.dataCtx : holder;
   const onNode = { ...input, deps };
   const { type, location, source } = data;
   const signs = {
     ...readSigns(model, data),
     stacksInside: neighbours.filter((paths) => paths.some((path) => isStrictlyWithin(path, source))).length,
   };
+  const guess = classifyPlace(signs);
+  const address = locateData(next, data, node.name);
   const known: Place = {
-    ...{ type, location, source, verdict, realPath: source, kind: classifyPlace(signs) },
-    ...{ sizeBytes: null, isShare: false, needsRoot: true, obstacle: null },
+    ...{ type, location, source, verdict, realPath: source, kind: guess, isExpendable: isDispensable(guess) },
+    ...{ sizeBytes: null, needsRoot: true, obstacle: null, valuables: [], parts: [] },
+    // Data whose Swarm node is not known can be the same as no other.
+    address: holder instanceof Fault ? { kind: 'path', node: node.name, path: '' } : address,
+    isWritable: data.mounts.some(({ isWritable }) => isWritable),
+    isOnlyManaged: isOnlyManaged(signs),
+    excludedPaths: listExcludedPaths(next.settings, location),
     isListed: input.settings.some((settings) => isListed(settings, data)),
     isSecret: [signs.name, ...(verdict.status === 'uncovered' ? [source] : [])].some(
       (text) => deps.redact(text) !== text,
@@ -98,17 +123,23 @@ async function surveyPlace(
   if (known.kind === 'system') return known;
   if (holder instanceof Fault) return { ...known, obstacle: holder.message };
   try {
-    const { read, isShare } = await locate(onNode, data);
+    const { read, isShare, folder } = await locate(onNode, data);
     const realPath = read.kind === 'volume' ? source : read.path;
     if (type === 'host-path' && classifyPlace({ ...signs, name: realPath }) === 'system')
-      return { ...known, realPath, kind: 'system' };
-    const files = read.kind === 'folder' ? await sampleFiles(onNode, source, realPath) : [];
-    const kind = classifyPlace({ ...signs, isShare, files, isFile: read.kind === 'file' });
-    const isWanted = verdict.status !== 'excluded' && (known.isListed || !isDispensable(kind));
+      return { ...known, realPath, kind: 'system', isExpendable: true };
+    const files = read.kind === 'folder' ? await sampleOwnFiles(onNode, source, realPath) : [];
+    const guessed = classifyPlace({ ...signs, isShare, files, isFile: read.kind === 'file' });
+    const mixture = folder === undefined ? null : await findMixture(onNode, signs, guessed, folder);
+    const kind = mixture || (guessed === 'media' && holdsOwnFiles(files)) ? 'data' : guessed;
     const refusal =
       read.kind !== 'volume' && verdict.status === 'uncovered' ? await findHostPathObstacle(deps, realPath) : null;
     const needsRoot = refusal?.reason === 'root-not-allowed';
-    const place = { ...known, realPath, kind, isShare, needsRoot };
+    const place: Place = {
+      ...known,
+      ...{ realPath, kind, needsRoot, isExpendable: isDispensable(kind), valuables: mixture?.kept ?? [] },
+      address: await createLinkResolver(holder)(address),
+      parts: mixture?.parts.filter(({ path }) => deps.redact(path) === path) ?? [],
+    };
     if (refusal && !needsRoot) return { ...place, obstacle: `it ${refusal.detail}; ${refusal.help}` };
     const own = needsRoot && (await findOwnPath(next.dataCtx, [source, realPath]));
     if (own)
@@ -116,13 +147,19 @@ async function surveyPlace(
         ...place,
         obstacle: `it overlaps ${own}, which belongs to Windlass; add it to \`backup.volumes.exclude\``,
       };
-    const exclude = data.capture?.exclude ?? [];
+    const isExcluded = verdict.status === 'excluded';
+    const isGlance =
+      isExcluded || (place.isExpendable && !known.isListed) || place.parts.some(({ sizeBytes }) => sizeBytes === null);
+    const sizeBytes = await measure(onNode, read, isGlance ? GLANCE_TIMEOUT_MS : MEASURE_TIMEOUT_MS);
+    // A name alone is no reason to leave out something small, unless it lies where no backup may read it.
+    const isOffLimits = needsRoot && [source, realPath].some(isSystemFolder);
+    const isExpendable =
+      place.isExpendable && (kind === 'others' || isOffLimits || isLarge(sizeBytes) || holdsMedia(files));
+    const isWanted = !isExcluded && (known.isListed || !isExpendable);
+    const exclude = [...(data.capture?.exclude ?? []), ...place.parts.map(({ path }) => escapeTarGlob(path))];
     const unreadable = isWanted && (await deps.payloads?.findReadObstacle?.(read, { signal, exclude }));
-    return {
-      ...place,
-      obstacle: unreadable ? `${unreadable}; run Windlass as root, or set \`archives.helperImage\`` : null,
-      sizeBytes: await measure(onNode, read, isWanted ? MEASURE_TIMEOUT_MS : GLANCE_TIMEOUT_MS),
-    };
+    const obstacle = unreadable ? `${unreadable}; run Windlass as root, or set \`archives.helperImage\`` : null;
+    return { ...place, sizeBytes, isExpendable, obstacle };
   } catch (error) {
     if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
     return { ...known, obstacle: error.message };
@@ -152,7 +189,7 @@ const isListed = (settings: BackupConfig, { type, source, location }: DataLocati
 async function locate(
   { next: { capture }, deps, signal }: OnNode,
   { source }: DataLocation,
-): Promise<{ readonly read: PayloadSource; readonly isShare: boolean }> {
+): Promise<{ readonly read: PayloadSource; readonly isShare: boolean; readonly folder: string | undefined }> {
   const paths = await getNodePaths(deps);
   const isOnShare = async (folder: string): Promise<boolean> => {
     const type = (await deps.payloads?.findDisk({ folder }, signal))?.fileSystem ?? '';
@@ -164,7 +201,7 @@ async function locate(
     // `inspect` has a time limit, so it finds a share that hangs before anything waits for it.
     const isBound = device !== undefined && (await paths.inspect(device)) !== null && (await isOnShare(device));
     const isShare = share !== undefined || isBound || REMOTE_STORAGE.test(facts?.driver ?? '');
-    return { read: { kind: 'volume', name: source }, isShare };
+    return { read: { kind: 'volume', name: source }, isShare, folder: device ?? (facts?.mountpoint || undefined) };
   }
   const info = await paths.inspect(source);
   if (!info)
@@ -173,11 +210,12 @@ async function locate(
   return {
     read: { kind: info.kind === 'file' ? 'file' : 'folder', path, within: dirname(path) },
     isShare: await isOnShare(path),
+    folder: info.kind === 'file' ? undefined : path,
   };
 }
 
 /** Skips the folders that are mounted by themselves, because each of them gets its own decision. */
-async function sampleFiles(
+async function sampleOwnFiles(
   { next, neighbours, deps }: OnNode,
   source: string,
   realPath: string,
@@ -185,13 +223,29 @@ async function sampleFiles(
   const inner = [...neighbours.flat(), ...next.capture.locations.map((data) => data.source)].filter((path) =>
     isStrictlyWithin(path, source),
   );
-  const files: string[] = [];
-  let entries = 0;
-  for await (const { kind, path } of (await getNodePaths(deps)).walk(realPath)) {
-    if (kind === 'file' && !inner.some((folder) => isWithin(join(source, path), folder))) files.push(path);
-    if (++entries === MAX_SAMPLED_ENTRIES) break;
-  }
-  return files;
+  const files = await sampleFiles(await getNodePaths(deps), realPath);
+  return files.filter((path) => !inner.some((folder) => isWithin(join(source, path), folder)));
+}
+
+/** Returns null unless the place seems to be a library, and has more in it. */
+async function findMixture(
+  onNode: OnNode,
+  { name, uses }: PlaceSigns,
+  kind: DataKind,
+  folder: string,
+): Promise<Mixture | null> {
+  if (kind !== 'media' && kind !== 'downloads' && kind !== 'share') return null;
+  const reader = {
+    paths: await getNodePaths(onNode.deps),
+    measure: (path: string) => measure(onNode, { kind: 'folder', path, within: dirname(path) }, GLANCE_TIMEOUT_MS),
+  };
+  const named = [name, ...uses.map(({ target }) => target)].map((path) => findNamedKind(basename(path)));
+  // The name on the host counts first: `/srv/media:/movies` may hold more than films.
+  const [first = 'folders'] = named.filter((found) => found !== null);
+  // Only root can look into the engine's own folders.
+  return surveyMixture(reader, folder, kind === 'share' || first !== 'folders' ? kind : null).catch((error: unknown) =>
+    error instanceof Fault && error.code === 'HOST_FILE_UNREADABLE' ? null : Promise.reject(error),
+  );
 }
 
 async function measure({ deps, signal }: OnNode, read: PayloadSource, timeoutMs: number): Promise<number | null> {

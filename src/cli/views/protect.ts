@@ -26,25 +26,14 @@ const ROOM: Record<StoreRoom['verdict'], string> = {
 
 export function formatProposal({ stacks, skipped, store, changes, suggestions }: ProtectReport): string {
   const places = stacks.flatMap(({ stack, places }) => places.map((place) => ({ stack, ...place })));
-  const rows = places.map((row) => [
-    row.stack,
-    row.place,
-    row.kind,
-    row.sizeBytes === null ? '-' : formatSize(row.sizeBytes),
-    formatAction(row),
-  ]);
+  const isOmitted = ({ action, owner }: PlaceReport): boolean => action === 'leave-out' && owner === undefined;
+  const [omitted, others] = [places.filter(isOmitted), places.filter((row) => !isOmitted(row))];
   const stops = stacks.flatMap(({ stack, stops }) => (stops.length > 0 ? `${stack}: ${stops.join(', ')}` : []));
-  // The user confirms these paths, so none is cut off at the terminal's edge.
-  const table = formatTable(
-    ['STACK', 'PLACE', 'HOLDS', 'SIZE', 'PROPOSAL'],
-    rows,
-    Number.POSITIVE_INFINITY,
-    undefined,
-    MAX_COLUMN_WIDTH,
-  );
   return [
-    ...(rows.length > 0
-      ? [table, formatSection('A backup stops:', stops) || 'A backup stops no service.', formatRoom(store)]
+    formatPlaces(others),
+    omitted.length > 0 ? `No backup holds these, so check that you can do without them:\n${formatPlaces(omitted)}` : '',
+    ...(places.length > 0
+      ? [formatSection('A backup stops:', stops) || 'A backup stops no service.', formatRoom(store)]
       : []),
     formatSection('Changes:', changes.flatMap(formatChange)),
     formatSection(
@@ -62,8 +51,24 @@ export function formatProposal({ stacks, skipped, store, changes, suggestions }:
     .join('\n\n');
 }
 
-const formatAction = ({ action, isNew, reason }: PlaceReport): string =>
-  ACTIONS[action][isNew ? 0 : 1] + (reason === null || action === 'uncovered' ? '' : ` (${reason})`);
+function formatPlaces(places: readonly (PlaceReport & { readonly stack: string })[]): string {
+  if (places.length === 0) return '';
+  const rows = places.map((row) => [
+    row.stack,
+    row.place,
+    row.kind,
+    row.sizeBytes === null ? '-' : formatSize(row.sizeBytes),
+    formatAction(row),
+  ]);
+  // The user confirms these paths, so none is cut off at the terminal's edge.
+  const header = ['STACK', 'PLACE', 'HOLDS', 'SIZE', 'PROPOSAL'];
+  return formatTable(header, rows, Number.POSITIVE_INFINITY, undefined, MAX_COLUMN_WIDTH);
+}
+
+const formatAction = ({ action, isNew, reason, owner }: PlaceReport): string =>
+  owner !== undefined
+    ? `backed up by ${owner}`
+    : ACTIONS[action][isNew ? 0 : 1] + (reason === null || action === 'uncovered' ? '' : ` (${reason})`);
 
 const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : [title, ...lines.map(oneLine)].join('\n  ');

@@ -17,6 +17,8 @@ export type DataKind = 'database' | 'uploads' | 'documents' | 'data' | keyof typ
 
 export const isDispensable = (kind: DataKind): kind is keyof typeof DISPENSABLE => kind in DISPENSABLE;
 
+export const isPersonal = (kind: DataKind): boolean => ['database', 'uploads', 'documents'].includes(kind);
+
 export interface PlaceUse {
   readonly service: string;
   readonly image: string;
@@ -67,7 +69,7 @@ const UPLOADS = anyWord(
   'uploads? attachments? avatars? photos? fotos? pictures? originals camera family personal home.?(?:videos?|movies)',
 );
 const DOCUMENTS = anyWord('documents? dokumente docs scans? consume invoices? notes');
-/** The whole name must match, because a library's folders are named after titles. */
+/** A library may be mounted below a folder such as `/uploads`. */
 const PERSONAL_FOLDER = /^(?:uploads?|attachments|documents|photos|pictures)$/i;
 const SETTINGS = anyWord('config\\w* conf settings appdata metadata state backups? playlists?');
 const CACHE = lastWord('caches? transcodes? transcoding');
@@ -84,6 +86,41 @@ const PROGRAM_FOLDER = /^\/(?:app|code|etc|home|opt|root|usr|var|bitnami)(?:\/|$
 const DATABASE_FILE =
   /(?:^|\/)(?:PG_VERSION|pg_filenode\.map|ibdata1|WiredTiger)$|\.ibd$|^(?!Thumbs\.db)[^/]*\.(?:db|sqlite3?)$/;
 const MEDIA_FILE = /\.(?:mkv|avi|flac|m4b|srt|nfo)$/i;
+
+/** Films and albums come with pictures and booklets, so these count only where there are no others. */
+const OWN_FILE = /\.(?:jpe?g|heic|png|tiff?|dng|cr[23]|nef|arw|pdf|docx?|xlsx?|od[ts])$/i;
+const PLAYABLE_FILE = /\.(?:mp[34g]|m4[av]|ogg|opus|wav|webm|wmv|ts|iso|epub|cb[rz])$/i;
+const ARTWORK = /(?:^|[/-])(?:poster|fanart|folder|cover|banner|backdrop|landscape|logo|thumb)\d*\.(?:jpe?g|png)$/i;
+
+/** Whether most of these files are of the types that only libraries have. A phone or camera writes none of them. */
+export function holdsMedia(files: readonly string[]): boolean {
+  const contents = files.filter((file) => !ARTWORK.test(file));
+  return contents.filter((file) => MEDIA_FILE.test(file)).length * 2 > contents.length;
+}
+
+/** Whether there is a database among these files, or photos and documents but nothing to play. */
+export const holdsOwnFiles = (files: readonly string[]): boolean =>
+  files.some((file) => DATABASE_FILE.test(file)) ||
+  (files.some((file) => OWN_FILE.test(file) && !ARTWORK.test(file)) &&
+    !files.some((file) => MEDIA_FILE.test(file) || PLAYABLE_FILE.test(file)));
+
+/** What a folder's name alone suggests. `folders` is a name such as `media`, which may hold anything. */
+export function findNamedKind(name: string): DataKind | 'folders' | null {
+  const kinds = [
+    [DATABASE, 'database'],
+    [UPLOADS, 'uploads'],
+    [DOCUMENTS, 'documents'],
+    [SETTINGS, 'data'],
+    [CACHE, 'cache'],
+    [DOWNLOADS, 'downloads'],
+    [MEDIA, 'media'],
+    [MAYBE_MEDIA, 'folders'],
+  ] as const;
+  return kinds.find(([words]) => words.test(name))?.[1] ?? null;
+}
+
+/** Whether only programs that browse or copy the files of others use the place. */
+export const isOnlyManaged = ({ uses }: PlaceSigns): boolean => uses.every((use) => runs(FILE_PROGRAMS, use));
 
 export const getImageName = (image: string): string => basename(image.replace(/@.*/, '')).replace(/:.*/, '');
 
@@ -108,8 +145,7 @@ export function classifyPlace(place: PlaceSigns): DataKind {
   if (isNamed(SETTINGS) || owners.length === 0) return 'data';
   if (basename(name) !== 'data' && owners.every((use) => isCache(name, use))) return 'cache';
   if (owners.some((use) => runs(UPLOAD_PROGRAMS, use))) return isNamed(MAYBE_MEDIA) ? 'uploads' : 'data';
-  const folders = [...writers.flatMap(({ target }) => target.split('/')), ...files.map((file) => file.split('/')[0]!)];
-  if (writers.length > 0 && folders.some((folder) => PERSONAL_FOLDER.test(folder))) return 'data';
+  if (writers.some(({ target }) => target.split('/').some((folder) => PERSONAL_FOLDER.test(folder)))) return 'data';
   const guesses = owners.map((use) => findLibraryKind(place, use));
   const library = guesses.find((kind) => kind !== null);
   // Another writer may keep its own files there, unless the folder's name confirms the guess.
@@ -153,8 +189,9 @@ function findLibraryKind({ name, files = [] }: PlaceSigns, use: PlaceUse): 'medi
   if (names.some((part) => MEDIA.test(part))) return 'media';
   const isViewer = !use.isWritable || runs(FILE_PROGRAMS, use);
   if (isViewer && /^(?:multi)?media$/i.test(source) && !namesProgram(name, use)) return 'media';
-  const holdsMedia = files.filter((file) => MEDIA_FILE.test(file)).length * 2 > files.length;
-  return holdsMedia && (runs(MEDIA_PROGRAMS, use) || names.some((part) => MAYBE_MEDIA.test(part))) ? 'media' : null;
+  return holdsMedia(files) && (runs(MEDIA_PROGRAMS, use) || names.some((part) => MAYBE_MEDIA.test(part)))
+    ? 'media'
+    : null;
 }
 
 const namesProgram = (name: string, { image, service }: PlaceUse): boolean =>

@@ -1,12 +1,20 @@
 // Decides which backup setting, if any, should name a volume or folder.
 import type { MountCoverage, Verdict } from '../archive/coverage.ts';
-import { isStrictlyWithin } from '../paths.ts';
+import { isStrictlyWithin, isWithin } from '../paths.ts';
 import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../spec/backup-selection.ts';
+import type { Location } from '../storage/location.ts';
 import { type DataKind, DISPENSABLE, isDispensable } from './classify.ts';
+import { isLarge } from './subfolders.ts';
 import { isSystemFolder } from './system-folders.ts';
 
-/** Leaving out less than this saves too little to risk a wrong guess. */
-const LARGE_BYTES = 1024 ** 3;
+/** A folder inside a place that a backup of the place can skip. */
+export interface Part {
+  readonly path: string;
+  readonly kind: keyof typeof DISPENSABLE;
+  readonly sizeBytes: number | null;
+  /** The stack that writes it and backs it up. */
+  readonly owner?: string;
+}
 
 export interface Place {
   readonly type: MountCoverage['type'];
@@ -15,11 +23,24 @@ export interface Place {
   readonly source: string;
   /** `source` with its links resolved. */
   readonly realPath: string;
+  /** Where the data is, as all stacks see it. */
+  readonly address: Location;
+  readonly isWritable: boolean;
+  /** Whether only programs that browse or copy the files of others use it. */
+  readonly isOnlyManaged: boolean;
   /** Under the present settings. */
   readonly verdict: Verdict;
   readonly kind: DataKind;
   readonly sizeBytes: number | null;
-  readonly isShare: boolean;
+  /** Whether more than its name speaks for leaving all of it out. */
+  readonly isExpendable: boolean;
+  /** The subfolders and files that make a library worth a backup. */
+  readonly valuables: readonly string[];
+  readonly parts: readonly Part[];
+  /** The paths inside it that the settings already exclude. */
+  readonly excludedPaths: readonly string[];
+  /** Set if it belongs to another stack. `isExamined` is false if the settings of that stack stay as they are. */
+  readonly owner?: { readonly stack: string; readonly isBackedUp: boolean; readonly isExamined: boolean };
   /** Whether the stack's settings already ask for it. */
   readonly isListed: boolean;
   /** Whether it is a host path that `archives.hostRoots` does not allow yet. */
@@ -50,6 +71,8 @@ export function decidePlace(place: Place, context: PlaceContext): Decision {
   const glob = formatSourceGlob(location);
   const matched = context.places.filter((other) => matchesAnyGlob([glob], other.location));
   const isNameable = !place.isSecret && /^[^*?\\\u0000-\u001f]{1,200}$/.test(glob);
+  // A backup does not miss what the stack only reads. Without a setting, a later run notices if the owner is gone.
+  if (place.owner && !place.isWritable && !place.isListed && verdict.status === 'uncovered') return { change: 'none' };
   if (isNameable && context.mayExclude && matched.every((other) => mayLeaveOut(other, context)))
     return { change: 'exclude' };
   if (verdict.status === 'captured')
@@ -59,22 +82,29 @@ export function decidePlace(place: Place, context: PlaceContext): Decision {
   return reason === null ? { change: 'include' } : { change: 'refuse', reason };
 }
 
+const isUnwanted = ({ isExpendable, owner }: Place): boolean => isExpendable || owner !== undefined;
+
 function isSeparable(place: Place, { places }: PlaceContext): boolean {
-  if (!isDispensable(place.kind) || place.isListed) return false;
+  if (!isUnwanted(place) || place.isListed) return false;
   // One payload holds a folder with all the mounts inside it, so an exclusion would take the data below it along.
   const isNested = places.some(({ source, kind }) => kind !== 'system' && isStrictlyWithin(place.source, source));
-  return (
-    !isNested || places.every(({ source, kind }) => isDispensable(kind) || !isStrictlyWithin(source, place.source))
-  );
+  return !isNested || places.every((other) => isUnwanted(other) || !isStrictlyWithin(other.source, place.source));
 }
 
 function mayLeaveOut(place: Place, context: PlaceContext): boolean {
   if (!isSeparable(place, context)) return false;
   if (place.verdict.status !== 'captured') return true;
-  return (
-    !context.hasBackups && place.obstacle === null && (place.isShare || (place.sizeBytes ?? LARGE_BYTES) >= LARGE_BYTES)
-  );
+  return !context.hasBackups && place.obstacle === null && (place.owner !== undefined || isLarge(place.sizeBytes));
 }
+
+/** Lists the parts that the settings could exclude, and do not yet. A mount inside the place has its own decision. */
+export const listNewParts = (place: Place, { places }: Pick<PlaceContext, 'places'>): readonly Part[] =>
+  place.parts.filter(
+    ({ path }) =>
+      /^[^*?[\]\\\u0000-\u001f]{1,500}$/.test(path) &&
+      !place.excludedPaths.some((excluded) => isWithin(path, excluded)) &&
+      !places.some(({ source }) => isWithin(source, `${place.source}/${path}`)),
+  );
 
 const describeName = ({ isSecret, kind }: Place): string =>
   `its path ${isSecret ? 'contains a secret' : 'is too long or contains a wildcard'}; ${

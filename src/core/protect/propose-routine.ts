@@ -9,19 +9,25 @@ import type { LoadedStack } from '../spec/loaded.ts';
 /** `last` keeps the backups before several updates of one day. */
 const KEEP = { last: 3, daily: 7, weekly: 4, monthly: 3 } as const;
 
+/** For the stacks that are added later. It runs after the others, whose times are spread over the hours before. */
+export const DEFAULT_ROUTINE = { schedule: '0 5 * * *', keep: KEEP, drill: { schedule: '0 9 * * 0' } } as const;
+
 export interface RoutineInput {
   readonly file: string;
   readonly settings: BackupConfig;
+  /** The fleet's defaults, if the stack gets them. */
+  readonly inherited: BackupConfig | undefined;
   readonly hooks: LoadedStack['hooks'];
   readonly hasArchives: boolean;
   /** Whether the stack or the fleet sets `safeUpdates`, to whatever value. */
   readonly setsSafeUpdates: boolean;
 }
 
-export function proposeRoutine({ file, settings, hooks, hasArchives, setsSafeUpdates }: RoutineInput): {
+export function proposeRoutine({ file, settings: own, inherited, hooks, hasArchives, setsSafeUpdates }: RoutineInput): {
   readonly edits: readonly YamlEdit[];
   readonly suggestions: readonly string[];
 } {
+  const settings = { ...inherited, ...own };
   const edits: YamlEdit[] = [];
   const suggestions: string[] = [];
   // A node runs one backup at a time, and one that waits for an hour is overdue, so the stacks get different times.
@@ -40,8 +46,12 @@ export function proposeRoutine({ file, settings, hooks, hasArchives, setsSafeUpd
     else edits.push({ path: ['backup', 'keep'], value: KEEP });
   }
   // A drill fails at an `http` action.
-  if (!settings.drill && !hasAction(hooks['test'], 'http'))
-    edits.push({ path: ['backup', 'drill'], value: { schedule: `${minute} ${hour + 4} * * ${slot % 7}` } });
+  const canDrill = !hasAction(hooks['test'], 'http');
+  if (canDrill ? !settings.drill : !own.drill && inherited?.drill)
+    edits.push({
+      path: ['backup', 'drill'],
+      value: { schedule: canDrill ? `${minute} ${hour + 4} * * ${slot % 7}` : 'never' },
+    });
   if (!setsSafeUpdates && !hasAction(hooks['pre_update'], 'rehearse'))
     edits.push({ path: ['safeUpdates'], value: 'when-possible' });
   return { edits, suggestions };

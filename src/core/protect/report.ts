@@ -3,7 +3,7 @@ import type { MountCoverage } from '../archive/coverage.ts';
 import type { DataKind } from './classify.ts';
 
 export interface PlaceReport {
-  /** Its name in the backup settings. */
+  /** Its name in the backup settings. A subfolder that is left out follows the name of its volume or folder. */
   readonly place: string;
   readonly type: MountCoverage['type'];
   readonly kind: DataKind;
@@ -12,6 +12,8 @@ export interface PlaceReport {
   readonly sizeBytes: number | null;
   /** What a backup does once the proposal is committed. */
   readonly action: 'back-up' | 'dump' | 'leave-out' | 'uncovered';
+  /** The other stack whose backups hold a place that this one leaves out. */
+  readonly owner?: string;
   /** Whether the proposal changes that. */
   readonly isNew: boolean;
   readonly reason: string | null;

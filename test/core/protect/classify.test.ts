@@ -56,8 +56,7 @@ describe('classifyPlace', () => {
     expect(classify('player', '/srv/media:/media', { files: ['a/one.mp4'] })).toBe('data');
   });
 
-  it('keeps a library that also holds documents, or that another program writes to', () => {
-    expect(classify('sonarr', '/srv/pool:/data', { files: ['documents/a.pdf'] })).toBe('data');
+  it('keeps a library that another program writes to', () => {
     expect(classify('sonarr', '/srv/tv:/tv', { files: ['Family Photos/a.mkv'] })).toBe('media');
     const uses = ['sonarr', 'syncthing'].map((image) => ({ service: image, image, target: '/data', isWritable: true }));
     expect(classifyPlace({ name: '/srv/pool', uses })).toBe('data');

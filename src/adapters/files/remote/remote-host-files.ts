@@ -2,7 +2,14 @@
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
-import type { HostEntry, HostFileStat, HostPaths, MountSourceInfo, StatOptions } from '../../../ports/host-files.ts';
+import type {
+  HostEntry,
+  HostFileStat,
+  HostPaths,
+  MountSourceInfo,
+  StatOptions,
+  WalkOptions,
+} from '../../../ports/host-files.ts';
 import type { EntryStats } from '../folder-view.ts';
 import { getFileKind, toHostFileStat } from '../host-files.ts';
 import { getBaseName } from '../tree-paths.ts';
@@ -58,7 +65,7 @@ export class RemoteHostFiles implements HostPaths {
     };
   }
 
-  async *walk(path: string): AsyncIterable<HostEntry> {
+  async *walk(path: string, { isShallow }: WalkOptions = {}): AsyncIterable<HostEntry> {
     const { reader } = this.#node;
     try {
       const root = await reader.resolve(path);
@@ -72,8 +79,11 @@ export class RemoteHostFiles implements HostPaths {
       });
       yield toEntry('', root.stats);
       if (root.stats.isDirectory())
-        for await (const entry of walkRemote(reader, root.path, (below) => getBaseName(below) === '.git'))
+        for await (const entry of walkRemote(reader, root.path, (below) => getBaseName(below) === '.git')) {
+          // The walk is breadth first, so the path's own entries are complete by then.
+          if (isShallow && entry.path.includes('/')) return;
           yield toEntry(entry.path, entry.stats);
+        }
     } catch (error) {
       throwUnreadable(error);
     }

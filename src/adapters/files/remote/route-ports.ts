@@ -93,8 +93,8 @@ export function routeFilePorts(
     stat: async (path, options) =>
       (options?.isControllers && !isInNodeOverlay(path) ? local.hostFiles : await getHost(path)).stat(path, options),
     inspect: async (path) => (await getHost(path)).inspect(path),
-    async *walk(path) {
-      yield* (await getHost(path)).walk(path);
+    async *walk(path, options) {
+      yield* (await getHost(path)).walk(path, options);
     },
     getSides: async () => ((await isShared('read')) ? null : { controller: local.hostFiles, node: remote.hostFiles }),
   };

@@ -122,13 +122,17 @@ export function openUnprivilegedHostPaths(local: HostPaths, node: RemoteNode, he
   return {
     stat: (path, options) => withFallback((host) => host.stat(path, options)),
     inspect: async (path) => ((await needsHelper(path)) ? remote : local).inspect(path),
-    async *walk(root) {
-      if (await needsHelper(root)) return yield* remote.walk(root);
-      for await (const entry of local.walk(root)) {
+    async *walk(root, options) {
+      if (await needsHelper(root)) return yield* remote.walk(root, options);
+      for await (const entry of local.walk(root, options)) {
         const location = join(root, entry.path);
         const isLink = (entry.mode & constants.S_IFMT) === constants.S_IFLNK;
         if (isLink || !(await needsHelper(location))) yield entry;
-        else for await (const below of remote.walk(location)) yield { ...below, path: join(entry.path, below.path) };
+        else
+          for await (const below of remote.walk(location)) {
+            yield { ...below, path: join(entry.path, below.path) };
+            if (options?.isShallow) break;
+          }
       }
     },
   };

@@ -1,0 +1,52 @@
+// Gives each volume or folder that several stacks mount to one of them: to a writer, or to a reader if none writes it.
+import { contains, findPathWithin, getAddress, isSameLocation, type Location } from '../storage/location.ts';
+
+/** One stack's mount of one place. */
+export interface Claim {
+  readonly stack: string;
+  /** Its settings file. The copies of a stack share theirs, so they cannot give data up to each other. */
+  readonly file: string;
+  readonly address: Location;
+  readonly isWritable: boolean;
+  /** It is a part of the host, or holds the folders of several stacks, so writing to it does not make the data its own. */
+  readonly isGeneral: boolean;
+  /** Among equals, the highest wins. */
+  readonly preference: number;
+  /** Whether the stack would back up this path inside the place, if it were alone. */
+  holds(path: string): boolean;
+}
+
+/** A writer comes first. Of two writers the inner one wins, and of two readers the outer one, which holds both. */
+function compare(a: Claim, b: Claim): number {
+  const depth = getAddress(a.address).length - getAddress(b.address).length;
+  return (
+    Number(a.isWritable) - Number(b.isWritable) ||
+    (a.isWritable ? depth : -depth) ||
+    Number(a.holds('')) - Number(b.holds('')) ||
+    a.preference - b.preference ||
+    (a.stack < b.stack ? 1 : a.stack > b.stack ? -1 : 0)
+  );
+}
+
+/** Maps each claim that gives way to the claim of the owner. */
+export function assignOwners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
+  const owners = new Map<Claim, Claim>();
+  const standing: Claim[] = [];
+  // A claim can give way only to one around it, so those are decided first.
+  const ordered = claims.toSorted(
+    (a, b) => getAddress(a.address).length - getAddress(b.address).length || compare(b, a),
+  );
+  for (const claim of ordered) {
+    const rivals = standing.filter(
+      (other) =>
+        contains(other.address, claim.address) &&
+        // A writer of the very same place also decides whether it is worth a backup.
+        (other.holds(findPathWithin(other.address, claim.address) ?? '') ||
+          (other.isWritable && !other.isGeneral && isSameLocation(other.address, claim.address))),
+    );
+    const best = rivals.sort(compare).at(-1);
+    if (best && best.file !== claim.file && compare(best, claim) > 0) owners.set(claim, best);
+    else standing.push(claim);
+  }
+  return owners;
+}
