@@ -1,5 +1,5 @@
 // Describes the backup that the proposed settings give. It asks the backup's own planner, so it promises nothing else.
-import { listDatabases } from '../../core/databases/declared.ts';
+import { type DeclaredDatabase, listDatabases } from '../../core/databases/declared.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
 import type { Part, Place } from '../../core/protect/decide-place.ts';
@@ -11,10 +11,11 @@ import type { Stack } from '../../core/spec/kinds/stack.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
 import { chooseQuiesceModes } from '../../operations/backup/backup-sources.ts';
 import { listServices } from '../../operations/backup/capture/live-mounts.ts';
-import { planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import { type NextBackup, planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
 import type { FileSurvey, Proposal, Survey } from './propose-settings.ts';
+import type { Server } from './survey-servers.ts';
 
 /** `document` has the proposed settings. */
 export async function reportStack(
@@ -32,16 +33,7 @@ export async function reportStack(
     signal,
   );
   const databases = listDatabases({ layout: declared.layout, databases: document.databases });
-  const dumped = servers.flatMap(({ folder, ...server }) =>
-    typeof folder === 'object' && databases.some(({ service }) => service === server.database.service)
-      ? { ...server, folder }
-      : [],
-  );
-  const { captured, locations } = next.capture.withRebuilt(dumped.map(({ folder }) => folder));
-  const modes = chooseQuiesceModes(next.subject, proposed, captured, ctx.deps.store.applied(declared.name), {
-    dumped,
-    skipped: databases.filter(({ service }) => !dumped.some(({ database }) => database.service === service)),
-  });
+  const { locations, dumped, stops } = planWithDumps(ctx, next, servers, databases);
 
   function describe(place: Place): PlaceReport {
     const { type, kind, sizeBytes, source, obstacle } = place;
@@ -114,13 +106,40 @@ export async function reportStack(
       row,
       ...parts[index]!.map((part) => describePart(row, places[index]!, part)),
     ]),
-    stops: rows.some(isBackedUp) ? [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service)) : [],
+    stops: rows.some(isBackedUp) ? stops : [],
     sizeBytes: Math.max(
       0,
       sizes.reduce((sum, size) => sum + size, 0),
     ),
     keptArchives: countKeptArchives(proposed.keep ?? (proposed.schedule ? undefined : backupDefaults?.keep)),
   };
+}
+
+/** Plans the backup in which the servers of `databases` are dumped, where they can be. */
+export function planWithDumps(
+  ctx: OperationContext,
+  next: NextBackup,
+  servers: readonly Server[],
+  databases: readonly DeclaredDatabase[],
+) {
+  const dumped = servers.flatMap(({ folder, ...server }) =>
+    typeof folder === 'object' && databases.some(({ service }) => service === server.database.service)
+      ? { ...server, folder }
+      : [],
+  );
+  const { captured, locations } = next.capture.withRebuilt(dumped.map(({ folder }) => folder));
+  const modes = chooseQuiesceModes(
+    next.subject,
+    next.settings,
+    captured,
+    ctx.deps.store.applied(next.subject.stack.name),
+    {
+      dumped,
+      skipped: databases.filter(({ service }) => !dumped.some(({ database }) => database.service === service)),
+    },
+  );
+  const stops = [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service));
+  return { captured, locations, dumped, stops };
 }
 
 const describePart = (

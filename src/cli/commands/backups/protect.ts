@@ -1,18 +1,29 @@
 // `windlass protect`: proposes backups for the deployed stacks, and writes the settings for the user to commit.
 import { isAbsolute, join, relative } from 'node:path';
+import type { Checkout } from '../../../core/init/checkout.ts';
 import { plural } from '../../../core/plural.ts';
-import type { Command } from '../../command.ts';
+import type { Command, CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { replaceFiles } from '../../replace-files.ts';
 import { quotePath } from '../../views/init.ts';
 import { formatProposal } from '../../views/protect.ts';
 
+/** Opens the whole repository that the current folder is in. `root` is the way there. */
+export async function openRootCheckout(
+  context: CommandContext,
+): Promise<{ readonly root: string; readonly checkout: Checkout }> {
+  if (!context.checkout) throw new Error('this command needs a way to open a checkout');
+  const here = await context.checkout('.');
+  const root = join('.', here.prefix.replace(/[^/]+/g, '..'));
+  return { root, checkout: here.prefix === '' ? here : await context.checkout(root) };
+}
+
 export const protect: Command = {
   path: ['protect'],
   summary: 'find the data of all stacks and set up their backups',
   details:
-    "Run it in a checkout on the controller's host. It edits the stacks' settings and windlass.yaml, and you commit. It never reduces existing backups. Exits with 1 if data stays uncovered or the store has no room.",
+    "Run it in a checkout on the controller's host. It edits the stacks' settings, fleet.yaml and windlass.yaml, and you commit. It never reduces existing backups. Exits with 1 if data stays uncovered or the store has no room.",
   usage: '[STACK…]',
   example: 'windlass protect',
   flags: {
@@ -22,10 +33,7 @@ export const protect: Command = {
   arity: [0, Number.POSITIVE_INFINITY],
   async run(context) {
     const { io, json, flags, args: stacks, call } = context;
-    if (!context.checkout) throw new Error('protect needs a way to open a checkout');
-    const here = await context.checkout('.');
-    const root = join('.', here.prefix.replace(/[^/]+/g, '..'));
-    const checkout = here.prefix === '' ? here : await context.checkout(root);
+    const { root, checkout } = await openRootCheckout(context);
     const app = await context.openApp();
     const { result, details: edits } = await app.backups.protect({ checkout, stacks }, call);
     const writes = edits.length > 0 && flags['dry-run'] !== true;
@@ -47,7 +55,9 @@ export const protect: Command = {
               `git commit -m "Protect the data"${checkout.originUrl === null ? '' : ' && git push'}`,
             ]
           : []),
-        ...(hasController ? [] : ['windlass apply   # the schedules need a running controller']),
+        ...(hasController
+          ? ['windlass setup   # or `windlass backup STACK`, to have the first backups now']
+          : ['windlass apply   # the schedules need a running controller']),
       ];
       io.log([`Wrote ${plural(edits.length, 'file')}. Next:`, ...steps].join('\n  '));
     } else io.log(edits.length > 0 ? 'Nothing was written.' : 'Nothing to change.');

@@ -28,6 +28,8 @@ export interface SetupPlan extends Interview {
   readonly isConfirmed: boolean;
   /** Runs another command on the installation, and throws if that fails. */
   runCommand(argv: readonly string[], env?: Variables): Promise<void>;
+  /** Like `runCommand`, but returns the exit code. */
+  tryCommand(argv: readonly string[], env?: Variables): Promise<number>;
 }
 
 export async function describeFiles({ host, draft }: Interview, variables: Variables): Promise<readonly string[]> {

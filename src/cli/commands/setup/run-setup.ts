@@ -12,6 +12,7 @@ import { askApprover } from './ask-approver.ts';
 import { askDashboard, askReceiver } from './ask-monitoring.ts';
 import { askKit, askOffsite } from './ask-recovery.ts';
 import { addPlaces, askSource } from './ask-source.ts';
+import { describeFirstBackups, planFirstBackups, takeFirstBackups } from './first-backups.ts';
 import type { Interview } from './interview.ts';
 import { describeFiles, planSteps, type SetupPlan } from './plan-steps.ts';
 
@@ -32,7 +33,8 @@ export async function runSetup(context: CommandContext, questions: readonly stri
     answers.assertUsed(questions);
 
     const steps = planSteps(plan);
-    const lines = [...files, ...steps.flatMap((step) => step.lines)];
+    const backups = await planFirstBackups(context, plan);
+    const lines = [...files, ...steps.flatMap((step) => step.lines), ...describeFirstBackups(backups, plan)];
     io.print(lines.length === 0 ? 'Nothing to change.' : `\nChanges:\n  ${lines.join('\n  ')}\n`);
     if (flags['dry-run']) return EXIT.done;
     if (lines.length > 0) await requireConfirmation(context, 'Make these changes?');
@@ -41,9 +43,12 @@ export async function runSetup(context: CommandContext, questions: readonly stri
       stop.throwIfAborted();
       await step.run();
     }
+    const failures = await takeFirstBackups(context, plan, backups);
     if (plan.service) await plan.runCommand(['doctor']);
     io.log(describeResult(plan).join('\n'));
-    return EXIT.done;
+    if (failures.length === 0) return EXIT.done;
+    io.log(['The first backups are not complete. Fix the errors above, then run:', ...failures].join('\n  '));
+    return EXIT.failed;
   } finally {
     host.close();
   }
@@ -79,6 +84,8 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   const changesSettings = files.length > 0 || keys.length > 0;
   const isKitCurrent = controller.isKitCurrent && !changesSettings;
   const kit = await ask((attempt) => askKit(attempt, isKitCurrent, flags['dry-run'] === true));
+  const tryCommand: SetupPlan['tryCommand'] = (argv, env) =>
+    runCommand([...argv, '--config', settingsPath, '--state', stateDir], env);
   const plan: SetupPlan = {
     ...interview,
     branch,
@@ -88,8 +95,9 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
     controller,
     changesSettings,
     isConfirmed: flags['yes'] === true,
+    tryCommand,
     async runCommand(argv, env) {
-      if ((await runCommand([...argv, '--config', settingsPath, '--state', stateDir], env)) !== EXIT.done)
+      if ((await tryCommand(argv, env)) !== EXIT.done)
         throw new Fault('SETUP_FAILED', `the step \`${argv[0]}\` did not succeed; your answers are saved`);
     },
   };

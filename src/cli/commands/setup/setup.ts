@@ -40,7 +40,7 @@ export const command: Command = {
   path: ['setup'],
   summary: 'turn this checkout into a running service',
   details:
-    'Asks for what no flag answers, tests each answer and shows its changes. Then it writes windlass.yaml, commits the first policy, pushes the branch, takes the stacks over, writes the recovery kit and starts the systemd service. Run it again to add what you left out, or after a change of the settings. It never replaces a key or a trust anchor.',
+    'Asks for what no flag answers, tests each answer and shows its changes. Then it writes windlass.yaml, commits the first policy, pushes the branch, takes the stacks over, writes the recovery kit, starts the systemd service and takes the first scheduled backups. Run it again to add what you left out, or after a change of the settings. It never replaces a key or a trust anchor.',
   usage: '',
   example: 'windlass setup --approver anna=anna.pub',
   arity: [0, 0],
@@ -49,6 +49,7 @@ export const command: Command = {
   flags: {
     ...QUESTIONS,
     'no-service': { type: 'boolean', help: 'deploy nothing, and install no service' },
+    'no-backup': { type: 'boolean', help: 'leave the first backups to their schedules' },
     'dry-run': { type: 'boolean', help: 'only test the answers and show the changes' },
     yes: { type: 'boolean', short: 'y', help: 'ask nothing: take the defaults, and make the changes' },
   },

@@ -1,0 +1,69 @@
+// Lists the stacks that have data and a backup schedule but no archive yet, with the services that a backup stops.
+import { listDatabases } from '../../core/databases/declared.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Checkout } from '../../core/init/checkout.ts';
+import { type BackupConfig, isOptedOut, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import type { Call } from '../call.ts';
+import { planWithDumps } from './report-stack.ts';
+import { readFleetDefault, readStackFile } from './stack-file.ts';
+import { surveyServers } from './survey-servers.ts';
+
+export interface FirstBackup {
+  readonly stack: string;
+  /** The services that the backup stops or pauses. */
+  readonly stops: readonly string[];
+  readonly hasDrill: boolean;
+}
+
+export interface FirstBackups {
+  readonly due: readonly FirstBackup[];
+  readonly skipped: readonly { readonly stack: string; readonly message: string }[];
+}
+
+/** With a `checkout`, its settings take the place of those in the accepted commit. It stops nothing. */
+export async function listFirstBackups(
+  ctx: OperationContext,
+  { checkout }: { readonly checkout?: Checkout | undefined },
+  { signal }: Call,
+): Promise<FirstBackups> {
+  const { store, state } = ctx.deps;
+  const due: FirstBackup[] = [];
+  const skipped: FirstBackups['skipped'][number][] = [];
+  for (const [stack, declared] of (await readCurrentFleet(ctx))?.fleet.stacks ?? []) {
+    if (store.applied(stack) === null || state.stack.lastBackups.get(stack) !== null) continue;
+    try {
+      const first = await planFirstBackup(ctx, declared, checkout, signal);
+      if (first) due.push(first);
+    } catch (error) {
+      if (!(error instanceof Fault || error instanceof InvalidStack) || signal.aborted) throw error;
+      skipped.push({ stack, message: error.message });
+    }
+  }
+  return { due, skipped };
+}
+
+async function planFirstBackup(
+  ctx: OperationContext,
+  declared: LoadedStack,
+  checkout: Checkout | undefined,
+  signal: AbortSignal,
+): Promise<FirstBackup | null> {
+  const app = loadBackupSpec(declared);
+  const { backup = null, databases } = checkout ? readStackFile(checkout, declared).document : declared;
+  const own = mergeBackupSettings(app, backup);
+  const defaults = checkout && (readFleetDefault(checkout, 'backup') as BackupConfig | undefined);
+  const proposed = own.schedule ? own : mergeBackupSettings(app, { ...defaults, ...backup });
+  if (isOptedOut(app, backup) || proposed.schedule === undefined) return null;
+  const next = await planNextBackup(ctx, declared.name, { purpose: 'backup', proposed }, signal);
+  const wanted = listDatabases({ layout: declared.layout, databases });
+  const servers = await surveyServers(next, await next.subject.resolved.project(signal), wanted, signal);
+  const { captured, dumped, stops } = planWithDumps(ctx, next, servers, wanted);
+  if (captured.length + dumped.length === 0) return null;
+  return { stack: declared.name, stops, hasDrill: proposed.drill !== undefined };
+}

@@ -1,0 +1,93 @@
+// The last step of `windlass setup`: takes, drills and replicates the backups of the stacks that have none yet.
+import type { FirstBackup, FirstBackups } from '../../../app/protect/first-backups.ts';
+import { oneLine } from '../../../core/escape-text.ts';
+import { Fault } from '../../../core/fault.ts';
+import { formatStackAddress } from '../../../core/state/stack-address.ts';
+import type { CommandContext } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { openRootCheckout } from '../backups/protect.ts';
+import type { SetupPlan } from './plan-steps.ts';
+
+/** How long the controller may take to accept and deploy the commit with the settings. */
+const RECONCILE_TIMEOUT = '2m';
+
+const NONE: FirstBackups = { due: [], skipped: [] };
+
+const hasController = ({ service, controller }: SetupPlan): boolean => service !== null || controller.isRunning;
+
+/**
+ * Lists the backups for the summary of changes. Before the first deploy, nobody knows what they would stop, so
+ * `takeFirstBackups` asks for those itself.
+ */
+export async function planFirstBackups(context: CommandContext, plan: SetupPlan): Promise<readonly FirstBackup[]> {
+  const { isUsed, text, movedFrom } = plan.host.found;
+  if (!isUsed || text === undefined || movedFrom !== null) return [];
+  // Only a controller accepts the commits that this run pushes.
+  return (await list(context, plan, hasController(plan) && plan.clone !== null)).due;
+}
+
+async function list(context: CommandContext, { host, warn }: SetupPlan, usesCheckout: boolean): Promise<FirstBackups> {
+  if (context.flags['no-backup']) return NONE;
+  try {
+    const { app } = await context.open('source', { config: host.found.settingsPath, state: host.found.stateDir });
+    const checkout = usesCheckout ? (await openRootCheckout(context)).checkout : undefined;
+    return await app.backups.listFirst({ checkout }, context.call);
+  } catch (error) {
+    if (!(error instanceof Fault) || context.stop.aborted) throw error;
+    warn(`cannot tell which stacks have no backup yet: ${oneLine(error.message)}`);
+    return NONE;
+  }
+}
+
+export function describeFirstBackups(backups: readonly FirstBackup[], { draft }: SetupPlan): readonly string[] {
+  if (backups.length === 0) return [];
+  const copies = draft.config.archives?.replicas?.length ? ' and copy them off-site' : '';
+  return [
+    `take the first backups${copies}; --no-backup leaves them to their schedules`,
+    ...backups.map(({ stack, stops, hasDrill }) => {
+      const downtime = stops.length > 0 ? `stops ${stops.join(', ')} for the backup` : 'stops no service';
+      return `  ${stack}: ${downtime}${hasDrill ? ', and drills a restore on a copy' : ''}`;
+    }),
+  ];
+}
+
+/** `announced` are the backups that the user has agreed to. Returns what did not succeed. */
+export async function takeFirstBackups(
+  context: CommandContext,
+  plan: SetupPlan,
+  announced: readonly FirstBackup[],
+): Promise<readonly string[]> {
+  const { io, stop } = context;
+  if (!plan.host.found.isUsed && plan.service === null) return [];
+  // A stack that is not Ready is backed up all the same, so the result does not count.
+  if (announced.length > 0 && hasController(plan)) {
+    const stacks = announced.map(({ stack }) => formatStackAddress(stack));
+    await plan.tryCommand(['reconcile', ...stacks, '--wait', '--fail-fast', '--timeout', RECONCILE_TIMEOUT]);
+  }
+  const { due, skipped } = await list(context, plan, false);
+  const isAgreed = ({ stack, stops }: FirstBackup): boolean =>
+    announced.some((known) => known.stack === stack && stops.every((service) => known.stops.includes(service)));
+  const others = due.filter((backup) => !isAgreed(backup));
+  if (others.length > 0) io.log(describeFirstBackups(others, plan).join('\n'));
+  const takesAll =
+    others.length === 0 || plan.isConfirmed || (io.interactive && (await io.confirm('Take these backups now?', stop)));
+  for (const { stack, message } of skipped) plan.warn(`cannot plan the first backup of ${stack}: ${oneLine(message)}`);
+  const taken: FirstBackup[] = [];
+  const failures: string[] = [];
+  const run = async (...argv: string[]): Promise<boolean> => {
+    stop.throwIfAborted();
+    const code = await plan.tryCommand(argv);
+    const isGood = code === EXIT.done || code === EXIT.inconclusive;
+    if (!isGood) failures.push(`windlass ${argv.join(' ')}`);
+    return isGood;
+  };
+  for (const backup of takesAll ? due : due.filter(isAgreed))
+    if (await run('backup', formatStackAddress(backup.stack))) taken.push(backup);
+  // The copies come before the drills, which take longer and protect nothing.
+  if (taken.length > 0 && plan.draft.config.archives?.replicas?.length) await run('backups', 'replicate');
+  for (const { stack, hasDrill } of taken) if (hasDrill) await run('backups', 'drill', formatStackAddress(stack));
+  for (const { stack } of announced)
+    if (![...due, ...skipped].some((other) => other.stack === stack))
+      plan.warn(`${stack} was not backed up by this run; check that its settings are committed`);
+  return failures;
+}
