@@ -5,24 +5,27 @@ import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
+import type { Hold } from '../core/state/applied.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import { findContinuationTime } from '../core/swarm/paused-updates.ts';
 import type { Observer } from '../engine/observer.ts';
+import { concludeDeploy } from '../operations/deploy/conclude-deploy.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
-import { findRollbackRequester, recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { findRollbackRequester } from '../operations/deploy/rollback.ts';
 import { listBackupStops } from '../operations/guards/backup-stops.ts';
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { cancelForRemedy } from '../operations/guards/make-way.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
+import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { isHalfDeployed } from '../operations/jobs/run-job.ts';
 import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { listPredecessorWindows } from '../operations/lifecycle/removal-windows.ts';
 import { endBoundHold } from '../operations/reconcile/bound-holds.ts';
-import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
+import { isRecorded, needsWork } from '../operations/reconcile/needs-work.ts';
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { findRemedy, getGuardedOperation, isAutomaticRetry } from '../operations/reconcile/remedies.ts';
@@ -41,7 +44,6 @@ import type { NodeMonitor } from './node-monitor.ts';
 import { PartialHealer } from './partial-healer.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { Recovery } from './recovery.ts';
-import { RestoredHealer } from './restored-healer.ts';
 import type { Resync } from './resync.ts';
 import { type NodeScope, RETRY_MS } from './scope.ts';
 
@@ -83,13 +85,18 @@ const DONE: ReconcileResult = { kind: 'done' };
 const isAtAppliedState = ({ applied, resolved, diff }: EvaluatedStack): boolean =>
   resolved.desired.digest === applied?.desired.digest && diff.situation !== 'update';
 
+/** Whether the stack needs work, and that work deploys nothing new. */
+const needsHealOnly = (evaluated: EvaluatedStack): boolean =>
+  needsWork(evaluated) &&
+  isRecorded(evaluated, evaluated.applied) &&
+  (evaluated.attempt === null || isAttemptOf(evaluated.attempt, evaluated));
+
 export class StackReconciler {
   readonly #scope: NodeScope;
   readonly #parts: StackReconcilerParts;
   readonly #slots: Semaphore;
   readonly #activities: ActivityWatch;
   readonly #partialHealer: PartialHealer;
-  readonly #restoredHealer: RestoredHealer;
   /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
   readonly #blockages = new Map<string, Blockage>();
 
@@ -97,7 +104,6 @@ export class StackReconciler {
     this.#scope = scope;
     this.#parts = parts;
     this.#partialHealer = new PartialHealer(scope, parts.deploys);
-    this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
     this.#activities = new ActivityWatch(scope);
     this.#slots = new Semaphore(scope.deps.settings.concurrency);
   }
@@ -174,10 +180,7 @@ export class StackReconciler {
     // A rolled back stack is not evaluated at its declaration in git.
     const declared = { ...evaluation, snapshot, stack: snapshot.fleet.stacks.get(name) ?? evaluation.stack };
     const hold = revision.findHold(declared.stack, run.restoring);
-    if (hold && isRestoredHold(hold))
-      return this.#restoredHealer.reconcile(declared, hold, run.trigger, (restored) =>
-        this.#deploy(run, restored, null),
-      );
+    if (hold && isRestoredHold(hold)) return this.#healRestored(run, declared, hold);
     // After a retry or several triggers, the conflict that the resync found may be out of date.
     const conflict = triggers.size === 1 && !triggers.has('retry') ? resync.findConflict(name) : null;
     if (conflict && evaluation.diff.changes.some((change) => change.repair === 'create'))
@@ -206,6 +209,29 @@ export class StackReconciler {
     const ready = deps.store.conditions(name).find(({ type }) => type === 'Ready');
     if (ready?.status !== 'True' && ready?.reason !== 'BackingUp') return { kind: 'after', ms: RETRY_MS };
     return reporter.updateStatus(name, null, { kind: 'backing-up' });
+  }
+
+  /**
+   * Heals a stack that a restore holds, at its restored revision. The hold keeps out only the revision in git, which
+   * `declared` evaluates. The stack stays Held, whatever the result.
+   */
+  async #healRestored(run: Reconcile, declared: EvaluatedStack, hold: Hold): Promise<ReconcileResult> {
+    const { ctx, reporter, revision } = this.#scope;
+    const restored = await ctx.revisions.evaluateApplied(run.name, declared.index);
+    let result = DONE;
+    let current = restored;
+    if (restored && needsHealOnly(restored) && !revision.blocksHeal(declared.stack)) {
+      const blockage = { evaluated: null, outcome: getHoldOutcome(hold), commit: run.commit };
+      // The archive has the settings from the time of its backup.
+      const stack = { ...restored.stack, drift: declared.stack.drift };
+      result = await this.#reconcileEvaluated({ ...run, blockage }, { ...restored, stack });
+      current = await observeAgain(ctx, restored).catch(() => null);
+    }
+    // The operator may have resumed or suspended the stack during the heal. The conditions describe the commit in git,
+    // but the health is that of the services that were restored.
+    const outcome = getHoldOutcome(revision.findHold(declared.stack) ?? hold);
+    reporter.updateStatus(run.name, current ? { ...current, snapshot: declared.snapshot } : declared, outcome);
+    return result;
   }
 
   /** Heals the applied revision without retrying the one that failed. */
@@ -406,20 +432,19 @@ export class StackReconciler {
     facts: StackFacts,
     fault: Fault | null,
   ): Promise<ReconcileResult> {
-    const { deps, ctx, queue } = this.#scope;
+    const { ctx, queue, reporter } = this.#scope;
     const { name } = run;
-    const { outcome, rollBack, healApplied, healTimes } = conclude(facts, fault, CONTROLLER_POLICY);
-    if (outcome === null) return DONE;
-    // Unless a hold superseded the deploy, the status describes the newer commit.
-    if (fault?.code === 'CANCELLED') return this.#report(run, facts.hold ? evaluated : null, outcome);
+    const concluded = await concludeDeploy(ctx, evaluated, facts, fault, CONTROLLER_POLICY);
+    if (!concluded) return DONE;
+    const { outcome, current, next, rollbackFault } = concluded;
+    if (fault?.code === 'CANCELLED') return this.#report(run, current, outcome);
+    if (rollbackFault) reporter.logError(name, `cannot be rolled back: ${rollbackFault.message}`);
+    if (next === 'roll-back') queue.add(name, 'rollback');
+    if (next === 'heal-applied' && current && !run.blockage)
+      return this.#reportBlocked(run, current.index, current, outcome);
     // The outcome is reported even if the engine cannot be observed now.
-    const current = await observeAgain(ctx, evaluated).catch(() => null);
-    if (fault && rollBack && (await recordAutomaticRollback(ctx, current ?? evaluated, fault)))
-      queue.add(name, 'rollback');
-    else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
-    if (healTimes) deps.state.stack.healTimes.put(name, healTimes);
     const result = this.#report(run, current, outcome, run.commit);
-    if (result.kind === 'backoff' && current)
+    if (result.kind === 'backoff' && current && !run.blockage)
       this.#blockages.set(name, { evaluated: current, outcome, commit: run.commit });
     if (fault === null && !evaluated.applied) this.#parts.onInstalled(name);
     if (fault === null)

@@ -6,7 +6,6 @@ import type { RunRecord } from '../../core/status/event.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
-import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
 import { listRunningJobs } from '../../operations/guards/blocking-states.ts';
 import { removeUnusedImages } from '../../operations/images/collect-images.ts';
 import { overtakesJobs, stopCorrectedJobs, waitForJobs } from '../../operations/jobs/wait-for-jobs.ts';
@@ -23,7 +22,7 @@ import { findFollowUpWork } from './follow-up.ts';
 import { makeWayForRemedies } from './make-way.ts';
 import { baseDeployOptions, type PlanView } from './plan.ts';
 import {
-  concludeDeploy,
+  finishDeploy,
   getUndeployedOutcome,
   updateIdleStatuses,
   updateStatus,
@@ -101,13 +100,14 @@ export async function applyPlan(
       work
         .filter(({ name }) => !notStarted.has(name))
         .map(async (planned) => {
-          const fault = failures.get(planned.name) ?? null;
-          const conclusion = await concludeDeploy(ctx, planned, fault, view.snapshot);
-          return fault && conclusion.rollBack ? [{ planned, fault }] : [];
+          const concluded = await finishDeploy(ctx, planned, failures.get(planned.name) ?? null, view.snapshot);
+          if (concluded?.rollbackFault)
+            note(`${planned.name}: cannot be rolled back: ${concluded.rollbackFault.message}`);
+          return concluded?.next === 'roll-back' ? planned : [];
         }),
     );
-    for (const { planned, fault } of toRollBack.flat())
-      await rollBack(ctx.forStack(planned.name), planned, fault, view, note, options).catch((error: unknown) =>
+    for (const planned of toRollBack.flat())
+      await rollBack(ctx.forStack(planned.name), planned, view, note, options).catch((error: unknown) =>
         note(`${planned.name}: cannot be rolled back: ${toNodeFault(ctx, error).message}`),
       );
   }
@@ -179,22 +179,20 @@ async function followUp(
       done.add(planned.name);
       const fault = outcome.failures.get(planned.name) ?? null;
       if (fault) failures.set(planned.name, fault);
-      if (!outcome.notStarted.includes(planned.name)) await concludeDeploy(ctx, planned, fault, view.snapshot);
+      if (!outcome.notStarted.includes(planned.name)) await finishDeploy(ctx, planned, fault, view.snapshot);
     }
   }
 }
 
-/** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */
+/** Deploys the automatic rollback that the failed deploy has recorded. The apply still counts as failed. */
 async function rollBack(
   ctx: OperationContext,
   planned: EvaluatedStack,
-  fault: Fault,
   view: PlanView,
   note: (line: string) => void,
   options: Pick<DeployOptions, 'signal' | 'stop' | 'progress'>,
 ): Promise<void> {
   const index = await ctx.observer.observe([planned.name]);
-  if (!(await recordAutomaticRollback(ctx, await ctx.evaluator.reevaluate(planned, index), fault))) return;
   const [rolledBack] = await ctx.revisions.evaluate([planned.name], view.snapshot, index);
   if (rolledBack?.kind !== 'evaluated')
     return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
@@ -205,7 +203,7 @@ async function rollBack(
     trigger: 'rollback',
   });
   const failed = failures.get(planned.name);
-  await concludeDeploy(ctx, rolledBack, failed ?? null, view.snapshot);
+  await finishDeploy(ctx, rolledBack, failed ?? null, view.snapshot);
   note(
     `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.snapshot.revision.commit.slice(0, 7)}`}`,
   );

@@ -6,9 +6,9 @@ import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { type ConcludedDeploy, concludeDeploy } from '../../operations/deploy/conclude-deploy.ts';
 import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
 import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undeclared-status.ts';
-import { type Conclusion, conclude } from '../../operations/reconcile/conclude.ts';
 import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operations/reconcile/decide.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
@@ -64,24 +64,27 @@ async function updateIdleOnNode(
 async function orMarkUnknown<T>(
   ctx: OperationContext,
   stacks: readonly EvaluatedStack[],
-  { revision: { commit: newest } }: FleetSnapshot,
+  newest: FleetSnapshot,
   observing: Promise<T>,
 ): Promise<T | null> {
   try {
     return await observing;
   } catch (error) {
-    const fault = toNodeFault(ctx, error);
-    const verified = getRevisionVerification(ctx.deps, null, newest);
-    for (const { name } of stacks)
-      updateStackStatus(ctx.deps, name, {
-        evaluated: null,
-        newest,
-        verified,
-        outcome: { kind: 'failed', fault },
-        failures: 0,
-      });
+    markUnknown(ctx, stacks, newest, error);
     return null;
   }
+}
+
+function markUnknown(
+  ctx: OperationContext,
+  stacks: readonly EvaluatedStack[],
+  { revision: { commit: newest } }: FleetSnapshot,
+  error: unknown,
+): void {
+  const outcome = { kind: 'failed', fault: toNodeFault(ctx, error) } as const;
+  const verified = getRevisionVerification(ctx.deps, null, newest);
+  for (const { name } of stacks)
+    updateStackStatus(ctx.deps, name, { evaluated: null, newest, verified, outcome, failures: 0 });
 }
 
 export function getUndeployedOutcome(
@@ -140,20 +143,18 @@ export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): vo
     }
 }
 
-/** Stores the status that follows from a deploy's result. */
-export async function concludeDeploy(
+/** Concludes a deploy as the controller does, and stores the status that follows from it. */
+export async function finishDeploy(
   ctx: OperationContext,
   planned: EvaluatedStack,
   fault: Fault | null,
   newest: FleetSnapshot,
-): Promise<Conclusion> {
+): Promise<ConcludedDeploy | null> {
   const facts = collectStackFacts(ctx.deps, planned, findCurrentHold(ctx.deps, planned.stack));
-  const conclusion = conclude(facts, fault, MANUAL_POLICY);
-  if (!conclusion.outcome) return conclusion;
-  const evaluated = await orMarkUnknown(ctx, [planned], newest, observeAgain(ctx, planned));
-  if (!evaluated) return { ...conclusion, rollBack: false };
-  updateStatus(ctx, evaluated, newest, conclusion.outcome);
-  return conclusion;
+  const concluded = await concludeDeploy(ctx, planned, facts, fault, MANUAL_POLICY);
+  if (concluded?.current) updateStatus(ctx, concluded.current, newest, concluded.outcome);
+  else if (concluded?.observationError) markUnknown(ctx, [planned], newest, concluded.observationError);
+  return concluded;
 }
 
 export function updateStatus(
