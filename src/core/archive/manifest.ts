@@ -195,6 +195,8 @@ const derivableFields = {
     Type.Object({ service: Service, reference: Line, digest: orNull(Line), imageId: orNull(Line) }, strict),
     { maxItems: 10_000 },
   ),
+  /** The one-shots that a rollback got past, because they refuse the archived data. They may fail in a restore too. */
+  failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   volumes: Type.Array(
     Type.Object(
       {

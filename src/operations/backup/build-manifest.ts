@@ -116,6 +116,7 @@ export async function prepareManifest(
       };
     }),
     volumes: listVolumes(records),
+    ...(applied?.failedOneShots && { failedOneShots: [...applied.failedOneShots] }),
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),

@@ -1,5 +1,6 @@
 // Lets a rollback get past the one-shots of its target. They run again, because they may copy assets. But an old
-// migration tool usually refuses a newer schema, and that must not keep the old version down.
+// migration tool usually refuses a newer schema, and that must not keep the old version down. The same holds for the
+// restore of an archive that was made after such a rollback.
 
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
@@ -23,9 +24,10 @@ function listProvenOneShots(deps: Dependencies, { name, snapshot, resolved }: Ev
 
 /** Whether the running deploy goes on if this service fails. */
 export const mayFail = (deps: Dependencies, evaluated: EvaluatedStack, service: string): boolean =>
-  evaluated.rolledBackFrom !== null &&
-  deps.store.attempt(evaluated.name)?.operation === 'rollback' &&
-  listProvenOneShots(deps, evaluated).includes(service);
+  evaluated.excusableOneShots?.includes(service) ??
+  (evaluated.rolledBackFrom !== null &&
+    deps.store.attempt(evaluated.name)?.operation === 'rollback' &&
+    listProvenOneShots(deps, evaluated).includes(service));
 
 /** Records and reports the failures that the deploy gets past. Returns whether there were any, so that it looks again. */
 export async function excuseFailedOneShots(
@@ -48,7 +50,7 @@ export async function excuseFailedOneShots(
       if (container.service === service && RUNNING.has(container.state))
         await deps.engine.stop(container.id, step.signal);
     deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
-    const warning = `${deps.redact(message)}; the rollback goes on, because this one-shot has completed for that version before`;
+    const warning = `${deps.redact(message)}; the ${evaluated.rolledBackFrom ? 'rollback' : 'restore'} goes on, because this one-shot has completed for that version before`;
     const revision = snapshot.revision.commit;
     step.note(`warning: ${warning}`);
     publishEvent(deps, { stack, level: 'warning', reason: 'OneShotFailed', message: warning, revision });

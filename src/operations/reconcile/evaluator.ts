@@ -335,8 +335,13 @@ export class StackEvaluator {
 
   /** What was decided for the deploy holds for all its later evaluations. */
   async #compareAgain(evaluated: EvaluatedStack): Promise<EvaluatedStack> {
-    const { stack, snapshot, resolved, images, index, rolledBackFrom, allowedLoss } = evaluated;
-    return { ...(await this.#compare(stack, snapshot, resolved, images, index)), rolledBackFrom, allowedLoss };
+    const { stack, snapshot, resolved, images, index, rolledBackFrom, allowedLoss, excusableOneShots } = evaluated;
+    return {
+      ...(await this.#compare(stack, snapshot, resolved, images, index)),
+      rolledBackFrom,
+      allowedLoss,
+      excusableOneShots,
+    };
   }
 
   async #compare(

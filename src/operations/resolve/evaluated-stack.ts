@@ -29,6 +29,8 @@ export interface EvaluatedStack {
   readonly attempt: Attempt | null;
   /** The one-shots whose failure a rollback has got past. */
   readonly failedOneShots?: readonly string[];
+  /** The one-shots that may fail in a restore, because a rollback had got past them when the archive was made. */
+  readonly excusableOneShots?: readonly string[] | undefined;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
   /** Set if the stack's updates are rehearsed first. */

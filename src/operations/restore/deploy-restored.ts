@@ -36,12 +36,10 @@ export async function evaluateForRestore(
   commit: string,
 ): Promise<EvaluatedStack> {
   const synthetic = ctx.deps.state.archive.syntheticCommits.get(commit);
-  return evaluateWithImages(
-    ctx,
-    stack,
-    commit,
-    synthetic ? await loadArchivedImages(ctx, synthetic, commit) : undefined,
-  );
+  if (!synthetic) return evaluateWithImages(ctx, stack, commit);
+  const evaluated = await evaluateWithImages(ctx, stack, commit, await loadArchivedImages(ctx, synthetic, commit));
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, synthetic.archive);
+  return { ...evaluated, excusableOneShots: manifest.failedOneShots };
 }
 
 /** Without `archived`, a deployed service keeps its image. Throws a Fault if the stack cannot be deployed. */
