@@ -21,7 +21,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up-a-database.md'],
   [TRIAL, 'guides/protect-all-stacks.md'],
   [TRIAL, NOTES, 'guides/handle-data-left-behind.md'],
-  [TRIAL, 'guides/roll-back.md'],
+  [TRIAL, ...POLICY, 'guides/when-a-release-goes-wrong.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],
   [TRIAL, 'guides/run-a-migration.md'],
@@ -31,7 +31,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
 
-const SAMPLE = /getting-started|restore\.md|protect-all|schedule-a-job|apps-repository|not-ready/;
+const SAMPLE = /getting-started|restore\.md|protect-all|schedule-a-job|apps-repository|not-ready|goes-wrong/;
 
 describe('a reader can follow', () => {
   beforeAll(ensurePostgresImages, 900_000);
