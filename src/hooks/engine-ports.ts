@@ -51,7 +51,7 @@ export interface HookStack {
   readonly extraServices?: readonly string[];
   /** Replaces the secret placeholders in the values with the secrets. */
   resolveSecrets(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
-  backup?(reason: string, signal: AbortSignal): Promise<void>;
+  readonly backup?: HookPorts['backup'];
 }
 
 const ALIVE = new Set(['running', 'restarting', 'paused']);
@@ -258,9 +258,9 @@ export function createControllerPorts(
       const headers = await stack.resolveSecrets(call.headers);
       return adapters.http({ ...call, url, headers, body: call.body === null ? null : body }, signal);
     },
-    backup(reason, signal) {
+    backup(reason, signal, untilMs) {
       if (!stack.backup) throw new Fault('HOOK_FAILED', 'cannot run the backup action: backups are not configured');
-      return stack.backup(reason, signal);
+      return stack.backup(reason, signal, untilMs);
     },
   };
 }

@@ -19,7 +19,8 @@ import { createNode, type Node } from './runtime/node.ts';
 import type { StackRuntime } from './runtime/stack-runtime.ts';
 import { FleetReader } from './source/fleet-reader.ts';
 
-type CreateArchive = (stack: string, signal: AbortSignal) => Promise<void>;
+/** `untilMs` is set if the caller has a timeout. */
+type CreateArchive = (stack: string, signal: AbortSignal, untilMs?: number) => Promise<void>;
 
 /** How a deploy shares its stack with other work while it rehearses. */
 export interface RehearsalTurn {

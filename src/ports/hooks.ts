@@ -74,8 +74,8 @@ export interface HookPorts {
   endExec(request: Pick<ExecRequest, 'service' | 'mark'>, signal: AbortSignal): Promise<void>;
 
   http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
-  /** Backs up the stack without firing its backup hooks. */
-  backup(reason: string, signal: AbortSignal): Promise<void>;
+  /** Backs up the stack without firing its backup hooks. The action times out at `untilMs`. */
+  backup(reason: string, signal: AbortSignal, untilMs: number): Promise<void>;
 }
 
 /** The stored result of a successful action with `once`. */

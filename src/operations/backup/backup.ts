@@ -62,6 +62,8 @@ export interface BackupOptions extends TurnOptions {
   readonly onTransfer?: TransferListeners['onTransfer'];
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
+  /** When the caller will give up. The replay of a dump ends before that, and leaves the dump unproven. */
+  readonly untilMs?: number | undefined;
   /** The volume names and paths that the move does not take along. */
   readonly skipped?: readonly string[];
 }
@@ -75,8 +77,8 @@ const SKIP_POST_BACKUP = {
 /** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
 export const createBackupAction =
   (ctx: OperationContext) =>
-  async (stack: string, signal: AbortSignal): Promise<void> => {
-    const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
+  async (stack: string, signal: AbortSignal, untilMs?: number): Promise<void> => {
+    const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true, untilMs });
     const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
     const attempt = ctx.deps.store.attempt(stack);
     const isBeforeUpdate =
@@ -234,6 +236,7 @@ async function writeArchive(
     onTransfer,
     isFull = false,
     isNested = false,
+    untilMs,
   }: BackupOptions,
   turn: BackupTurn,
   onRestartFault: (fault: Fault) => void,
@@ -279,7 +282,7 @@ async function writeArchive(
     const databases = settings.databases.filter(
       ({ service }) => move === undefined && desired.services.some(({ name }) => name === service),
     );
-    const proofs = new BackupProofs(ctx, resolved, { signal, note, isNested });
+    const proofs = new BackupProofs(ctx, resolved, { signal, note, isNested, untilMs });
     const dumps = await dumpDatabases(ctx, databases, {
       subject,
       settings,

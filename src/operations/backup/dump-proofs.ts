@@ -15,7 +15,7 @@ import {
 } from '../../state/dump-proofs.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
-import type { DumpProblem, ReplayedDump } from '../../state/records/dump-proof.ts';
+import type { DumpProblem, DumpProofs, ReplayedDump } from '../../state/records/dump-proof.ts';
 import { requireArchivedFiles, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
@@ -37,6 +37,8 @@ interface ProofsOptions {
   readonly note?: ((line: string) => void) | undefined;
   /** The notes of a backup inside another operation may be published, and the tools' output names tables. */
   readonly isNested: boolean;
+  /** When the hook action that takes this backup times out. */
+  readonly untilMs?: number | undefined;
 }
 
 interface PendingProof {
@@ -65,6 +67,13 @@ export class BackupProofs {
 
   #identify(service: string): { readonly stack: string; readonly service: string } {
     return { stack: this.#resolved.desired.stack, service };
+  }
+
+  /** The rest of the time is for storing the archive, and after an earlier failure for reading the server's files too. */
+  #getDeadline(proofs: DumpProofs): number | undefined {
+    const { untilMs } = this.#options;
+    const nowMs = this.#ctx.deps.clock.nowMs();
+    return untilMs === undefined ? undefined : nowMs + (untilMs - nowMs) * (hasFailed(proofs) ? 0.25 : 0.75);
   }
 
   /** Says why the replay of an earlier dump failed, unless a backup has taken the server's files since. */
@@ -105,7 +114,7 @@ export class BackupProofs {
           container,
           readDump: (signal) => readDump(this.#ctx.deps, taken, signal),
         };
-        return () => proveDump(live.ctx.unrouted, input, this.#options);
+        return () => proveDump(live.ctx.unrouted, input, { ...this.#options, untilMs: this.#getDeadline(proofs) });
       },
       (error: unknown): PendingProof['run'] => {
         if (signal.aborted || !(error instanceof Fault) || isLeaseLost(error)) throw error;

@@ -36,6 +36,8 @@ export type Verdict =
 interface ProofOptions {
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
+  /** A replay that has not ended by then is given up. */
+  readonly untilMs?: number | undefined;
 }
 
 /** `ctx` is that of the live server's node, which has the image. Throws if it is cancelled or the stored dump is damaged. */
@@ -45,7 +47,7 @@ export async function proveDump(ctx: OperationContext, input: ProofInput, option
   try {
     await assertRoom(ctx, input.sizeBytes, options.signal);
     return await withProofContainer(ctx, { stack: desired.stack, container }, options, (signal) =>
-      judgeReplay(ctx, container, input, signal),
+      judgeReplay(ctx, container, input, { ...options, signal }),
     );
   } catch (error) {
     options.signal.throwIfAborted();
@@ -70,7 +72,7 @@ async function judgeReplay(
   ctx: OperationContext,
   container: string,
   input: ProofInput,
-  parent: AbortSignal,
+  { signal: parent, untilMs }: ProofOptions,
 ): Promise<Verdict> {
   const { deps } = ctx;
   const { database } = input;
@@ -84,6 +86,11 @@ async function judgeReplay(
     () => ended.abort(createNoRoomFault()),
     () => {},
   );
+  if (untilMs !== undefined)
+    deps.clock.sleep(Math.max(0, untilMs - deps.clock.nowMs()), signal).then(
+      () => ended.abort(new Fault('HOOK_FAILED', 'the `timeout` of the `backup` action leaves no time for a replay')),
+      () => {},
+    );
   try {
     await replay(new DatabaseServer(deps, container, database, signal), input, signal);
     return { kind: 'replayed' };

@@ -138,7 +138,10 @@ export function createHookDeps(
         readDrain: (service) => readDrain(subject, service),
         isOneShot: (service) => isOneShot(service, running.desired, applied),
         ...(ctx.createArchive
-          ? { backup: (_reason: string, signal: AbortSignal) => ctx.createArchive!(stack.name, signal) }
+          ? {
+              backup: (_: string, signal: AbortSignal, untilMs: number) =>
+                ctx.createArchive!(stack.name, signal, untilMs),
+            }
           : {}),
         jobs: { desired: resolved.desired, model: (signal) => loadPinnedModel(ctx, resolved, signal) },
         prepareJob: (service, signal) => prepareJobProject(ctx, subject, service, signal),

@@ -20,6 +20,7 @@ import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { recordBootFailure } from './record-replay.ts';
 import { assertStagedDirectory, type ReplayOptions, replayDatabases } from './replay-databases.ts';
 import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
@@ -93,8 +94,12 @@ export async function runFirstBoot(
   const planned = await evaluateForRestore(ctx, name, commit);
   for (const database of manifest.databases ?? []) await assertStagedDirectory(ctx, plan, planned.resolved, database);
   await createPrivateFolders(deps, plan, planned.resolved.desired);
-  const evaluated = await deployForRestore(ctx, planned, 'heal', signal);
-  await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note, report });
+  const recordFailure = (error: unknown): never => {
+    if (!signal.aborted) recordBootFailure(deps, { archive: plan.archive, manifest }, error);
+    throw error;
+  };
+  const evaluated = await deployForRestore(ctx, planned, 'heal', signal).catch(recordFailure);
+  await replayDatabases(ctx, plan, manifest, evaluated.resolved, { signal, note, report }).catch(recordFailure);
   if (plan.restoreJobs.length > 0) {
     // The app's own post_restore hooks run later, on the restored stack.
     const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as EvaluatedStack['stack']['hooks'] };

@@ -11,6 +11,7 @@ import { POSTGRES } from '../../../src/core/databases/postgres.ts';
 import { DUMP_END } from '../../../src/core/databases/recipe.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { EventReason } from '../../../src/core/status/event.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { type BackupOptions, backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
@@ -227,6 +228,28 @@ describe('a declared database', () => {
     Object.assign(shop.server, roomy);
     await shop.backUp();
     expect(shop.listProblems()).toEqual([]);
+  });
+
+  it('has an unproven dump if its replay would outlast the timeout of a hook action', async () => {
+    const shop = await deployShop(DATABASES);
+    shop.server.endReplay.mockImplementation(waitForAbort);
+    const untilMs = shop.sim.deps.clock.nowMs() + 60_000;
+    await shop.backUp({ isNested: true, untilMs });
+    expect(shop.sim.deps.clock.nowMs()).toBeLessThan(untilMs);
+    expect(shop.listProblems()).toEqual(['unproven']);
+  });
+
+  it('keeps the archive of its last replayed dump beyond `keep`', async () => {
+    const shop = await deployShop({ ...DATABASES, backup: { keep: { last: 1 } } });
+    const archives: string[] = [];
+    for (const id of [2, 3, 4]) {
+      shop.server.dump = `${ROWS.replace('\n2\n', `\n${id}\n`)}${DUMP_END}\n`;
+      archives.push((await shop.backUp()).archive);
+    }
+    const { sim } = shop;
+    const snapshot = await sim.run(sim.ctx.reader.read(sim.deps.store.applied('shop')!.revision));
+    const decisions = await sim.run(new ArchiveCatalog(sim.deps).prune(snapshot, 'shop', false));
+    expect(decisions.filter(({ isKept }) => !isKept).map(({ id }) => id)).toEqual([archives[1]]);
   });
 
   it('has neither an archive nor a problem if the backup is cancelled during the replay', async () => {

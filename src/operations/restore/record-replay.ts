@@ -1,0 +1,42 @@
+// Lets the replay of a drill, rehearsal or restore count as a proof of its dump, or as the failure of one.
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { Fault, type FaultCode } from '../../core/fault.ts';
+import { recordFailedReplay, recordReplay } from '../../state/dump-proofs.ts';
+import { observeServer } from '../databases/find-server.ts';
+import type { DatabaseServer, Replayed } from '../databases/server.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/** An empty server that does not come up keeps its dump from being restored just as a failed statement does. */
+const FAILURES: readonly FaultCode[] = ['REPLAY_FAILED', 'ROWS_DIFFER', 'SERVICE_CRASHED', 'SERVICE_UNHEALTHY'];
+
+const findDump = ({ payloads }: Manifest, service: string): string | undefined =>
+  payloads.find(({ kind, name }) => kind === 'dump' && name === service)?.blob.digest;
+
+/** Call it once the rows are compared. A replay that went past failed statements proves nothing. */
+export async function recordProof(
+  { state }: Dependencies,
+  manifest: Manifest,
+  { service, server, skipped, schemaDigest }: Replayed & { readonly service: string; readonly server: DatabaseServer },
+  signal: AbortSignal,
+): Promise<void> {
+  const dump = findDump(manifest, service);
+  if (!dump || skipped.length > 0) return;
+  const image = (await observeServer(server, signal))?.imageId;
+  if (image) recordReplay(state, { stack: manifest.stack, service }, { dump, schema: schemaDigest, image });
+}
+
+/** If a first boot has failed because of a dumped database, the next backup takes that server's files. */
+export function recordBootFailure(
+  { state, clock, redact, isCopy }: Dependencies,
+  { archive, manifest }: { readonly archive: string; readonly manifest: Manifest },
+  error: unknown,
+): void {
+  if (!(error instanceof Fault) || !FAILURES.includes(error.code)) return;
+  const { stack } = manifest;
+  const service = String(error.data['service']);
+  const dump = findDump(manifest, service);
+  // A copy always takes the newest archive. That an older one fails says nothing about the next backup.
+  const isNewest = isCopy || state.stack.lastBackups.get(stack)?.archive === archive;
+  if (dump && isNewest)
+    recordFailedReplay(state, { stack, service }, { dump, reason: redact(error.message), atMs: clock.nowMs() });
+}
