@@ -127,6 +127,9 @@ it('turns a running project into a protected fleet in eight commands', async () 
   for (const step of steps) await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
   for (const step of readGuide('Check the result')) await follow(step);
   expect(await host.run('docker ps -q --filter name=blog-app')).toBe(container);
+  expect(JSON.parse(await host.run('windlass backups list blog -o json'))).toMatchObject([
+    { verifiedAtMs: expect.any(Number) },
+  ]);
   expect(await host.run('find /srv/fleet -user root; find /etc/windlass -perm /077')).toBe('');
 });
 
