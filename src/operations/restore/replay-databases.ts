@@ -15,6 +15,7 @@ import { findServer } from '../databases/find-server.ts';
 import type { DatabaseServer, SettingsFile } from '../databases/server.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { recordProof } from './record-replay.ts';
 import type { ReplayReport } from './replay-report.ts';
 
 const RESTART_TIMEOUT_MS = 2 * 60_000;
@@ -49,10 +50,11 @@ export interface ReplayOptions {
 export async function replayDatabases(
   ctx: OperationContext,
   plan: RestorePlan,
-  { databases = [], payloads }: Manifest,
+  manifest: Manifest,
   boot: Resolved,
   { signal, note, report }: ReplayOptions,
 ): Promise<void> {
+  const { databases = [], payloads } = manifest;
   const { store } = requireArchiveTools(ctx.deps).archives;
   for (const database of databases) {
     const { service, settings, tables } = database;
@@ -73,10 +75,11 @@ export async function replayDatabases(
     const payload = payloads.find(({ kind, name }) => kind === 'dump' && name === service)!;
     const dump = requireArchivedFiles(ctx.deps).decode(store.readBlob(payload.blob.digest, signal), payload);
     try {
-      const { skipped } = await server.replay(dump, database.logins, { skipsFailed: plan.skipsFailed === true });
+      const replayed = await server.replay(dump, database.logins, { skipsFailed: plan.skipsFailed === true });
       await server.assertRows(tables);
       if (unarchived) await server.writeSettings([EMPTY_AUTO_SETTINGS, ...files]);
-      report.onSkipped(service, skipped);
+      report.onSkipped(service, replayed.skipped);
+      await recordProof(ctx.deps, manifest, { ...replayed, service, server }, signal);
     } catch (error) {
       report.onFailed(service, error);
       throw error;
