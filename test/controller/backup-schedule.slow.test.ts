@@ -12,6 +12,7 @@ import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
+import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
@@ -129,6 +130,21 @@ describe('a schedule', () => {
     await sim.clock.advance(HOUR + 5 * MINUTE);
     expect([await archiveHours('shop'), await archiveHours('blog')]).toEqual([[1], [1]]);
     expect(maxRunning).toBe(1);
+  });
+
+  it('waits for its next slot after an operator has cancelled a backup', async () => {
+    const { sim, archives, backups } = await setUp();
+    let isReading = false;
+    archives.during = async () => {
+      isReading = true;
+      await sim.clock.sleep(5_000);
+    };
+    await sim.clock.advance(54 * MINUTE);
+    while (!isReading) await sim.clock.advance(1_000);
+    expect((await windlass(sim, ['stack', 'cancel', 'shop'])).code).toBe(0);
+    await sim.clock.advance(5 * MINUTE);
+    expect(backups().map((run) => run.outcome)).toEqual(['cancelled']);
+    expect(listStacks(sim.ctx).find(({ name }) => name === 'shop')?.backup?.state).toBe('pending');
   });
 
   it('waits while another process holds the lease', async () => {
