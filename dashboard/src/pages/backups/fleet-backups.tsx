@@ -168,11 +168,16 @@ function Gaps({
   const withoutArchive = new Set(
     timelines.stacks.flatMap(({ stack, archiveCount }) => (archiveCount > 0 ? [] : stack)),
   );
-  const gaps = coverage.flatMap(({ stack, mounts }) =>
-    mounts
-      .map((mount) => ({ ...mount, stack, lacksBackup: timelines.fault === null && withoutArchive.has(stack) }))
-      .filter(({ status, lacksBackup }) => status !== 'captured' || lacksBackup),
+  const optedOut = new Set(
+    timelines.stacks.flatMap(({ stack, protection }) => (protection?.state === 'off' ? stack : [])),
   );
+  const gaps = coverage
+    .filter(({ stack }) => !optedOut.has(stack))
+    .flatMap(({ stack, mounts }) =>
+      mounts
+        .map((mount) => ({ ...mount, stack, lacksBackup: timelines.fault === null && withoutArchive.has(stack) }))
+        .filter(({ status, lacksBackup }) => status !== 'captured' || lacksBackup),
+    );
   const unread = coverage.filter(({ fault }) => fault !== null);
   return (
     <Stack gap="sm">
@@ -183,7 +188,7 @@ function Gaps({
         </Banner>
       )}
       {gaps.length > 0 && <MountList mounts={gaps} limit={PAGE_SIZE} />}
-      {gaps.length === 0 && unread.length === 0 && <Text size="sm">Backups cover every writable mount.</Text>}
+      {gaps.length === 0 && unread.length === 0 && <Text size="sm">Backups cover all data that needs them.</Text>}
     </Stack>
   );
 }
