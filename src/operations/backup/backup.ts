@@ -21,7 +21,6 @@ import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { recordRetention } from '../archive/record-retention.ts';
-import { sealHostFiles } from '../archive/sealed-files.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
 import { explainAbort } from '../guards/explain-abort.ts';
@@ -29,7 +28,6 @@ import type { RunRecorder } from '../guards/run-recorder.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { endAbandonedPhases, endPostPhase, withRemarks } from '../hooks/end-open-phases.ts';
-import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
@@ -54,6 +52,7 @@ import { dumpDatabases } from './dump-databases.ts';
 import { BackupProofs } from './dump-proofs.ts';
 import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
+import { type BackupSubject, loadBackupSubject, sealOrRecallHostFiles } from './recorded-subject.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
 import { openSwarmBackup } from './swarm/backup-context.ts';
@@ -103,6 +102,9 @@ export async function backup(parent: OperationContext, stack: string, options: B
   );
 }
 
+const runsHooks = ({ obstacle }: BackupSubject, { isNested }: BackupOptions): boolean =>
+  !isNested && obstacle === undefined;
+
 async function runBackup(
   ctx: OperationContext,
   applied: Applied,
@@ -117,8 +119,8 @@ async function runBackup(
   const subject = await turn.begin(startRun, async (signal) => {
     if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], { ...options, signal });
     await unquiesceStack(ctx, stack, signal, options.move);
-    const subject = await loadDeployedSubject(ctx, applied, signal);
-    turn.hasPostHooks = !options.isNested && Boolean(subject.stack.hooks['post_backup']?.length);
+    const subject = await loadBackupSubject(ctx, applied, signal);
+    turn.hasPostHooks = runsHooks(subject, options) && Boolean(subject.stack.hooks['post_backup']?.length);
     if (turn.hasPostHooks) {
       await endAbandonedPhases(ctx, stack, { signal, note: options.note, ended: run.addHook });
       openPostPhase(ctx.deps, { stack, operation: 'backup', ...(options.move && { request: options.move }) });
@@ -138,8 +140,12 @@ async function runBackup(
   };
   const keepScaledFromHeals = (phase: 'pre_backup' | 'post_backup'): Promise<void> =>
     turn.keepFromHeals(listScaledServices(renderPhaseActions(subject.stack, subject.snapshot, phase)));
-  if (!options.isNested) await keepScaledFromHeals('pre_backup');
-  const result = options.isNested
+  if (subject.obstacle !== undefined)
+    options.note?.(
+      `warning: backing up what ${stack} mounts, without hooks, because it cannot be deployed: ${subject.obstacle}`,
+    );
+  if (runsHooks(subject, options)) await keepScaledFromHeals('pre_backup');
+  const result = !runsHooks(subject, options)
     ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook))).catch(
         (error: unknown) => {
           if (!(error instanceof Fault && error.code === 'DUMP_FAILED')) throw error;
@@ -193,12 +199,13 @@ async function runBackup(
  */
 async function refreshDumps(
   ctx: OperationContext,
-  subject: HookSubject,
+  subject: BackupSubject,
   options: BackupOptions,
   onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
   const { dump = [] } = getBackupSettings(subject.stack);
   if (dump.length === 0) return !dumpsInHooks(subject.stack);
+  if (subject.obstacle !== undefined) return false;
   const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
     await withHooks(
@@ -225,7 +232,7 @@ const describeColdBackup = ({ message }: Fault): string =>
  */
 async function writeArchive(
   nodeCtx: OperationContext,
-  subject: HookSubject,
+  subject: BackupSubject,
   isCold: boolean,
   {
     signal,
@@ -252,7 +259,7 @@ async function writeArchive(
   const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(deps, stack.name, settings);
-  const hostFiles = await sealHostFiles(deps, subject, signal);
+  const hostFiles = await sealOrRecallHostFiles(deps, subject, signal);
   const planned = await planCapture(ctx, subject, settings, purpose, signal, skipped);
   const hasOwnJobs = !isCold && hasDumpJobs(stack.backup);
   if (planned.jobs?.problem) {
