@@ -62,9 +62,9 @@ queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM
 printf '%s\n' "$queries" | sql
 `;
 
-// The tools dump a FLOAT with six digits, and text as UTF-8, to which some bytes of older character sets do not convert.
-// Neither has an option, so the query looks for a value that would come back changed. On a server that cannot cast to
-// FLOAT, the column alone counts.
+// The tools dump each value as the text that a client sees, and have no option for the values that this text changes. So
+// the queries look for such a value. `find_changed` takes a condition that selects columns, and an expression that gives
+// the test of a column, in which `?` is its name. On a server that cannot cast to FLOAT, such a column alone counts.
 const inexact = String.raw`
 find_changed() {
   queries=$(sql -e "SET group_concat_max_len = 1048576;
@@ -83,7 +83,12 @@ find_changed() {
 rounded=$(find_changed "data_type = 'float'" "'CAST(CONCAT(?) AS FLOAT) <> ?'" needs-cast)
 if [ -n "$rounded" ]; then echo 'a dump would round its FLOAT values to six digits; a DOUBLE column is dumped exactly'; exit; fi
 garbled=$(find_changed "character_set_name NOT LIKE 'utf%' AND character_set_name NOT IN ('latin1', 'binary')"   "CONCAT('CAST(CONVERT(CONVERT(? USING utf8mb4) USING ', character_set_name, ') AS BINARY) <> CAST(? AS BINARY)')" -)
-[ -z "$garbled" ] || echo 'a dump would change text that does not convert to UTF-8 and back'
+if [ -n "$garbled" ]; then echo 'a dump would change text that does not convert to UTF-8 and back'; exit; fi
+unnamed=$(find_changed "data_type IN ('enum', 'set') AND character_set_name = 'utf8mb4' AND column_type LIKE '%?%'" \
+  "'HEX(CONVERT(? USING utf8)) <> HEX(?)'" -)
+if [ -n "$unnamed" ]; then echo 'a dump would lose the ENUM or SET values that have an emoji'; exit; fi
+retyped=$(find_changed "data_type = 'json'" "'CAST(CAST(CONCAT(?) AS JSON) AS BINARY) <> CAST(? AS BINARY)'" -)
+[ -z "$retyped" ] || echo 'a dump would change numbers in its JSON values'
 `;
 
 // Of the system tables only rows are dumped, because a newer server has its own definitions. The image's own accounts
@@ -113,11 +118,13 @@ databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
 }
 `;
 
-// The source has accepted every table and row, perhaps before a stricter setting or with a check turned off.
+// The source has accepted every table and row, perhaps before a stricter setting or with a check turned off. Each kind
+// and version of server has only some of these settings.
 const SESSION = `
-session='SET sql_log_bin = 0, foreign_key_checks = 0, autocommit = 1, innodb_strict_mode = 0
-  /*M!100201 , check_constraint_checks = 0, max_statement_time = 0 */ /*M!100304 , system_versioning_alter_history = KEEP */
-  /*!80013 , sql_require_primary_key = 0 */ /*!80030 , sql_generate_invisible_primary_key = 0 */'
+relaxed=$(sql -e "SHOW SESSION VARIABLES WHERE Variable_name IN ('innodb_strict_mode', 'check_constraint_checks',
+  'max_statement_time', 'sql_require_primary_key', 'sql_generate_invisible_primary_key', 'restrict_fk_on_non_standard_key')")
+session="SET sql_log_bin = 0, foreign_key_checks = 0, autocommit = 1 /*M!100304 , system_versioning_alter_history = KEEP */"
+session="$session$(printf %s "$relaxed" | sed 's/^[a-z_]*/, & = 0 /; s/ = 0 .*/ = 0/')"
 if supports "$client" --print-query-on-error; then connection="$connection --skip-print-query-on-error"; fi
 execute() { sql --binary-mode --comments --init-command="$session" >/dev/null; }
 `;

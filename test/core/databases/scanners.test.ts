@@ -54,6 +54,19 @@ describe.each([
     for (let size = 1; size <= dump.length; size++) expect(scan(dump, size)).toEqual(new Map(Object.entries(tables)));
   });
 
+  it('reaches a listener whole, in chunks of any size', () => {
+    for (let size = 1; size <= dump.length; size += 7) {
+      const parts: Buffer[] = [];
+      const scanner = RECIPES[kind].createScanner({
+        onStatement: (statement) => parts.push(Buffer.from(statement, 'latin1')),
+        onRows: (bytes) => parts.push(bytes),
+      });
+      for (let offset = 0; offset < dump.length; offset += size) scanner.push(dump.subarray(offset, offset + size));
+      scanner.finish();
+      expect(Buffer.concat(parts).toString()).toBe(dump.toString());
+    }
+  });
+
   it('is incomplete wherever it is cut off', () => {
     for (let end = 0; end < dump.length; end++) expect(scan(dump.subarray(0, end), 64)).toBeNull();
   });

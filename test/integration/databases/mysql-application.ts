@@ -24,6 +24,8 @@ const TYPES: readonly ColumnType[] = [
   asDouble(column('float(10,2)', ['123456.78', '-0.01'], (dice) => `${dice.digits(7)}.${dice.digits(2)}`)),
   asDouble(column('double', ['1.7976931348623157e308', '5e-324', '-0e0'], (dice) => dice.float(307))),
   asDouble(column('double(20,4)', ['0.0001'], (dice) => `${dice.digits(11)}.${dice.digits(4)}`)),
+  column('/*M! uuid */ /*!80000 char(36) */', ["'123e4567-e89b-12d3-a456-426655440000'"]),
+  column('/*M! inet6 */ /*!80000 text */', ["'::'", "'::ffff:1.2.3.4'"]),
   column('bit(1)', ['0', '1']),
   column('bit(64)', ['0', '18446744073709551615'], randomBytes(8)),
   column('char(3)', ["''", quote('🍵🍵🍵')]),
@@ -95,6 +97,8 @@ const connect = "USE wide; SET time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_D
 const LOSSY: readonly ColumnType[] = [
   asDouble(column('float', ['123456.78'], (dice) => dice.float(37))),
   column('varchar(9) CHARACTER SET cp1250', ["x'81'"], randomBytes(9)),
+  column("enum('🍵','🍺')", ['1', '2']),
+  column('json', ['JSON_ARRAY(1.10, 0.123456789012345678901234567890)']),
 ];
 
 export const MYSQL_APPLICATION: Application = {

@@ -91,7 +91,7 @@ INSERT INTO ${name} VALUES ${rows.join(',\n')};\n`,
     contents: columns
       .map(
         (column) =>
-          `SELECT '${column.type.replaceAll("'", '')}', id, ${(column.shown ?? shown).replaceAll('?', column.name)} FROM ${name} ORDER BY id;\n`,
+          `SELECT '${column.type.replace(/['*]/g, '')}', id, ${(column.shown ?? shown).replaceAll('?', column.name)} FROM ${name} ORDER BY id;\n`,
       )
       .join(''),
   };
