@@ -195,8 +195,6 @@ const derivableFields = {
     Type.Object({ service: Service, reference: Line, digest: orNull(Line), imageId: orNull(Line) }, strict),
     { maxItems: 10_000 },
   ),
-  /** The one-shots that a rollback got past, because they refuse the archived data. They may fail in a restore too. */
-  failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   volumes: Type.Array(
     Type.Object(
       {
@@ -239,6 +237,8 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
+  /** The one-shots that a rollback got past, because they refuse the archived data. They may fail in a restore too. */
+  failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
   /** The first boot starts only these and their dependencies, and rebuilds no volume that lacks a payload. */
   bootServices: Type.Optional(Type.Array(Service, { minItems: 1, maxItems: 10_000 })),
