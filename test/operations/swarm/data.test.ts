@@ -272,15 +272,16 @@ describe('a restore', () => {
     const tasksAtMoves: number[] = [];
     world.process.onMutation = (call) => {
       if (call === 'payloads.renameData') tasksAtMoves.push(world.swarm.liveTasks('shop_db').length);
+      if (call === 'payloads.write') world.fill('w1', 'shop_db', 'written during the staging');
     };
     await world.execute(request);
 
     expect(tasksAtMoves).toEqual([0, 0]);
-    expect(world.listVolumes('w1')).toEqual({ shop_db: 'old', shop_db_before_g1: 'new' });
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'old', shop_db_before_g1: 'written during the staging' });
     expect(world.listVolumes('sim')).toEqual({ shop_db: '' });
     expect(world.listHosts('shop_db')).toEqual(['w1']);
     const safety = world.ctx.deps.state.request.restores.get('r1')?.safetyArchive ?? '';
-    expect(await readPayloads(world, safety)).toEqual({ db: 'new' });
+    expect(await readPayloads(world, safety)).toEqual({ db: 'written during the staging' });
     await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
     await world.sim.run(removeExpiredData(world.ctx, never));
     expect(world.listVolumes('w1')).toEqual({ shop_db: 'old' });
