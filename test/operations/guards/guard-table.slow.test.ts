@@ -5,16 +5,19 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
 import { App } from '../../../src/app/app.ts';
 import { Controller } from '../../../src/controller/controller.ts';
-import { Fault } from '../../../src/core/fault.ts';
+import { Fault, ignoreCodes } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { deploy } from '../../../src/operations/deploy/deploy.ts';
 import { repairDrift } from '../../../src/operations/deploy/repair-drift.ts';
 import { BLOCKING_STATES } from '../../../src/operations/guards/blocking-states.ts';
 import { BLOCKED_BY } from '../../../src/operations/guards/find-blocker.ts';
+import { reserveRemedyTurn } from '../../../src/operations/guards/remedy-turn.ts';
 import { withGate } from '../../../src/operations/guards/with-stack-run.ts';
 import { runJob } from '../../../src/operations/jobs/run-job.ts';
 import { markReplaced } from '../../../src/operations/lifecycle/replaced-copies.ts';
+import { toActivityId } from '../../../src/state/records/activity.ts';
+import { leaseName } from '../../../src/state/stack-lease.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -141,6 +144,32 @@ const UNSETTLED_STATES: typeof STATES = {
   'unfinished-work': ({ deps }) => deps.state.stack.quiesced.put(stack, [{ id: 'gone', how: 'stop' }]),
 };
 
+const runElsewhere =
+  (slot: string, activity: object) =>
+  ({ deps: { store, state, clock } }: Fleet): void => {
+    const id = toActivityId(stack, slot);
+    store.acquire(leaseName(id), 'another process', 60_000, clock.nowMs());
+    state.activity.records.put(id, { id, instance: 'i', stack, trigger: 'cli', sinceMs: 0, ...activity });
+  };
+const BESIDE_BACKUP = ['heal', 'repair', 'resume', 'deploy-step', 'backup-step', 'drill'];
+const allBut = (...blocked: string[]) => Object.keys(BLOCKED_BY).filter((row) => !blocked.includes(row));
+
+/** Each with the rows that pass the gate. test/controller/slow-work-table.slow.test.ts runs the real operations. */
+const ACTIVITY_STATES: Record<string, [(fleet: Fleet) => void, readonly string[]]> = {
+  backup: [runElsewhere('backup', { kind: 'backup', isInTheWay: true }), BESIDE_BACKUP],
+  'stopped-for-backup': [
+    runElsewhere('backup', { kind: 'backup', isInTheWay: true, stopped: ['web'] }),
+    BESIDE_BACKUP.filter((row) => row !== 'heal' && row !== 'repair'),
+  ],
+  storing: [runElsewhere('backup', { kind: 'backup', isStoring: true }), allBut('backup')],
+  rehearsal: [
+    runElsewhere('rehearsal-step', { kind: 'rehearsal', isInTheWay: true }),
+    allBut('deploy', 'prune', 'revert', 'heal', 'scale', 'resolve-files', 'restore'),
+  ],
+  drill: [runElsewhere('drill', { kind: 'drill' }), allBut()],
+  remedy: [({ deps }) => reserveRemedyTurn(deps, stack), allBut('backup')],
+};
+
 interface Attempt {
   readonly prepare?: (fleet: Fleet) => unknown;
   readonly run: (fleet: Fleet) => Promise<unknown>;
@@ -195,7 +224,7 @@ const OPERATIONS: Record<string, Attempt> = {
   'deploy: planned earlier': { ...update, run: deployEvaluated({}) },
   'heal: apply': { ...drift, run: (fleet) => fleet.apply() },
   'heal: controller': { ...drift, run: (fleet) => fleet.runController(10_000) },
-  'heal: partial': { ...drift, run: async (fleet) => repairDrift(fleet.ctx, await fleet.evaluate(), 'test', signal) },
+  repair: { ...drift, run: async (fleet) => repairDrift(fleet.ctx, await fleet.evaluate(), 'test', signal) },
   'prune: apply': { ...removal, run: (fleet) => fleet.apply() },
   'prune: named': {
     ...removal,
@@ -231,7 +260,8 @@ const OPERATIONS: Record<string, Attempt> = {
   'resolve-files': { run: ({ app }) => app.deployments.resolveFiles({ stack, side: 'git', paths: [] }, CALL) },
   'deploy-step': { ...update, run: deployEvaluated({ operation: 'restore' }) },
   'backup-step': { run: ({ ctx }) => backup(ctx, stack, { signal, isNested: true }) },
-  // These need archives and stored plans, which their own tests provide.
+  // These need archives, stored plans or an unfinished deploy, which their own tests provide.
+  revert: passGate('revert'),
   restore: passGate('restore'),
   drill: passGate('drill'),
   'crash-recovery': passGate('crash-recovery'),
@@ -249,7 +279,7 @@ const EXPECTED = `
   deploy: planned earlier  . . .  L L  L  L L  U U  L L  L
   heal: apply              . . .  . .  h  h h  h h  L L  .
   heal: controller         . . .  . .  h  h h  h h  h h  .
-  heal: partial            . . .  . .  L  L L  U U  L L  .
+  repair                   . . .  . .  L  L L  U U  L L  .
   prune: apply             . . .  L L  L  L .  . .  . L  .
   prune: named             . . .  L L  L  L .  . .  . L  L
   prune: controller        . . .  h h  h  h .  . .  . h  h
@@ -267,6 +297,7 @@ const EXPECTED = `
   resolve-files            . . .  . .  L  . .  . .  . L  .
   deploy-step              . . .  . .  .  . .  . .  L L  .
   backup-step              . . .  . .  .  . L  . .  L .  .
+  revert                   . . .  . .  L  L L  U U  . L  .
   restore                  . . .  . .  L  . .  . .  . L  L
   drill                    . . .  . .  .  . .  . .  . L  .
   crash-recovery           . . .  . .  .  . .  . .  . L  .
@@ -280,7 +311,9 @@ const CODES = { L: 'LOCK_HELD', U: 'USAGE' };
 it('covers every operation and every blocking state', () => {
   expect(ROWS.map(({ name }) => name)).toEqual(Object.keys(OPERATIONS));
   expect(new Set(ROWS.map(({ name }) => name.split(':')[0]))).toEqual(new Set(Object.keys(BLOCKED_BY)));
-  expect(Object.keys({ ...STATES, ...UNSETTLED_STATES })).toEqual(expect.arrayContaining(Object.keys(BLOCKING_STATES)));
+  expect(Object.keys({ ...STATES, ...UNSETTLED_STATES, ...ACTIVITY_STATES })).toEqual(
+    expect.arrayContaining(Object.keys(BLOCKING_STATES)),
+  );
   for (const { cells } of ROWS) expect(cells).toHaveLength(Object.keys(STATES).length);
 });
 
@@ -309,3 +342,26 @@ describe.each(ROWS)('$name', ({ name, cells }) => {
     });
   });
 });
+
+it.each(Object.keys(ACTIVITY_STATES))(
+  'admits only some operations in state %s, until it has expired',
+  async (state) => {
+    const [enter, admitted] = ACTIVITY_STATES[state];
+    const fleet = await Fleet.deploy();
+    const listAdmitted = async (): Promise<readonly string[]> => {
+      const rows: string[] = [];
+      for (const row of Object.keys(BLOCKED_BY))
+        if (
+          await passGate(row)
+            .run(fleet)
+            .then(() => true, ignoreCodes('LOCK_HELD'))
+        )
+          rows.push(row);
+      return rows;
+    };
+    enter(fleet);
+    expect(await listAdmitted()).toEqual(admitted);
+    await fleet.sim.clock.advance(61_000);
+    expect(await listAdmitted()).toEqual(allBut());
+  },
+);
