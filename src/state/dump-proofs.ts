@@ -38,15 +38,21 @@ export function recordReplay(state: State, database: StackDatabase, dump: Replay
   state.stack.dumpProofs.put(toId(database), isSolved ? { replayed } : { ...proofs, replayed });
 }
 
-/** `dump` is the digest of the blob. A database that is already archived as files keeps that problem. */
-export function recordFailedReplay(
-  state: State,
-  database: StackDatabase,
-  { dump, reason, atMs }: { readonly dump: string; readonly reason: string; readonly atMs: number },
-): void {
+interface FailedReplay {
+  /** The digest of the blob. */
+  readonly dump: string;
+  readonly reason: string;
+  readonly atMs: number;
+  /** Set if the stack's last backup has this dump. A safety archive that has the files since does not replace it. */
+  readonly isOfLastBackup?: boolean;
+}
+
+/** A database that is already backed up as files keeps that problem. */
+export function recordFailedReplay(state: State, database: StackDatabase, failure: FailedReplay): void {
+  const { dump, reason, atMs, isOfLastBackup } = failure;
   const proofs = readDumpProofs(state, database);
-  const problem =
-    proofs.problem?.kind === 'files' ? proofs.problem : { kind: 'failed' as const, reason, sinceMs: atMs };
+  const problem: DumpProblem =
+    proofs.problem?.kind === 'files' && !isOfLastBackup ? proofs.problem : { kind: 'failed', reason, sinceMs: atMs };
   const replayed = proofs.replayed.filter((other) => other.dump !== dump);
   state.stack.dumpProofs.put(toId(database), { replayed, problem, failedDump: dump });
 }

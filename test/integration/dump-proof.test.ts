@@ -1,5 +1,5 @@
-// Proves the dumps of a real PostgreSQL server that runs as another user, with a secret, a mounted settings file and a
-// shared socket. The tests follow one database through a bad row and back.
+// Proves the dumps of a real PostgreSQL server that has a secret, a mounted settings file and a shared socket.
+// The tests follow one database through a bad row and back.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import type { Manifest } from '../../src/core/archive/manifest.ts';

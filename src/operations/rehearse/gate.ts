@@ -5,6 +5,7 @@ import { holdsData } from '../../core/archive/partial.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isCircumstance } from '../../core/status/circumstance.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
@@ -41,9 +42,14 @@ export const createRehearseAction =
     // A folder that its service empties when it stops is empty in every archive.
     const isFresh = (name: string, { madeAtMs }: Manifest): boolean =>
       renewed.has(name) || madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity);
+    // The backup after a failed replay takes the server's files, so it helps however new the archive is.
+    const hasFailedDump = (name: string): boolean =>
+      listDumpProblems(ctx.deps.state, name).some(({ kind }) => kind === 'failed');
+    const needed = listNeededStacks(update, neighbours);
     // The rehearsal reports why the archives cannot be read.
-    for (const name of listNeededStacks(update, neighbours))
-      if (await lacksUsableArchive(ctx, name, isFresh, signal).catch(ignoreFault)) await renew(name);
+    for (const name of needed)
+      if (hasFailedDump(name) || (await lacksUsableArchive(ctx, name, isFresh, signal).catch(ignoreFault)))
+        await renew(name);
 
     const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
     const key = members && computeRehearsalKey(update, members, await ctx.observer.observe('known'));
@@ -68,7 +74,11 @@ export const createRehearseAction =
     // Each retry of a deploy would otherwise stop the services again.
     const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;
     const isOld = members && !renewed.has(stack) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
-    if (isOld && problems.length === 0 && blamesArchive(result) && (await renew(stack))) result = await run();
+    if (problems.length === 0 && blamesArchive(result)) {
+      const unusable = needed.some(hasFailedDump) ? needed.filter(hasFailedDump) : isOld ? [stack] : [];
+      for (const name of unusable) await renew(name);
+      if (unusable.length > 0 && problems.length === 0) result = await run();
+    }
     return result.outcome === 'inconclusive'
       ? { ...result, message: [...problems, result.message].join('; ') }
       : result;

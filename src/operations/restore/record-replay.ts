@@ -35,8 +35,9 @@ export function recordBootFailure(
   const { stack } = manifest;
   const service = String(error.data['service']);
   const dump = findDump(manifest, service);
+  const isOfLastBackup = state.stack.lastBackups.get(stack)?.archive === archive;
   // A copy always takes the newest archive. That an older one fails says nothing about the next backup.
-  const isNewest = isCopy || state.stack.lastBackups.get(stack)?.archive === archive;
-  if (dump && isNewest)
-    recordFailedReplay(state, { stack, service }, { dump, reason: redact(error.message), atMs: clock.nowMs() });
+  if (!dump || !(isCopy || isOfLastBackup)) return;
+  const failure = { dump, reason: redact(error.message), atMs: clock.nowMs(), isOfLastBackup };
+  recordFailedReplay(state, { stack, service }, failure);
 }

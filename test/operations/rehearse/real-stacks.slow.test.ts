@@ -9,6 +9,7 @@ import { createRehearseAction } from '../../../src/operations/rehearse/gate.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { recordFailedReplay } from '../../../src/state/dump-proofs.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 import { captureState } from '../restore/drill-fixture.ts';
@@ -255,6 +256,15 @@ describe('the copy', () => {
     expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
     expect(await t.apply()).toBeNull();
     expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
+  });
+
+  it('gets a new archive from the gate if its dump could not be replayed', async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+    await t.backUp('pg');
+    const failure = { dump: 'digest', reason: 'its replay failed', atMs: 0 };
+    recordFailedReplay(t.world.sim.deps.state, { stack: 'pg', service: 'postgres' }, failure);
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('backup', 'pg')).toHaveLength(2);
   });
 });
 
