@@ -12,7 +12,7 @@ import { findPostponingHold } from '../../operations/deploy/rollback.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import { digestDeclaration, digestDeployHooks } from '../../operations/hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../../operations/images/stack-images.ts';
-import { needsWork } from '../../operations/reconcile/needs-work.ts';
+import { isRecorded } from '../../operations/reconcile/needs-work.ts';
 import { findRestoredHold, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
@@ -46,7 +46,7 @@ export interface RollbackPlan extends StackInput {
   readonly hold: Hold | null;
   /** Set if the rollback replaces the version that a restore brought back, and ends that restore's hold. */
   readonly replacesRestore?: true;
-  /** Set if the target already runs, so that the rollback only keeps git's version out. */
+  /** Set if the target is already deployed, so that the rollback only keeps git's version out. */
   readonly isInPlace?: true;
   /** Set if the stack's last rollback is held, which makes this one held too. */
   readonly staysHeld?: true;
@@ -93,7 +93,7 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
     hooks,
     hold: findPostponingHold(ctx.deps, declared),
     ...(findRestoredHold(ctx.deps, stack) && { replacesRestore: true }),
-    ...(!needsWork(evaluation) && { isInPlace: true }),
+    ...(!evaluation.attempt && isRecorded(evaluation, evaluation.applied) && { isInPlace: true }),
     ...(readRollback(ctx.deps, stack)?.isHeld && { staysHeld: true }),
     ...(closedWindow && { closedWindow }),
     digest: digestRollback(evaluation, newest),

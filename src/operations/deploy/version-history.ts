@@ -85,9 +85,7 @@ function withoutRejected(
 ): readonly DeployedVersion[] {
   const target = readRollback(deps, stack)?.instead;
   const index = versions.findIndex(({ revision }) => revision === target);
-  return index > 0 && versions[0]?.revision === readRollback(deps, stack)?.from
-    ? rejectNewerVersions(versions, index)
-    : versions;
+  return rejectNewerVersions(versions, Math.max(0, index));
 }
 
 async function listAncestors(
