@@ -25,8 +25,6 @@ import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 
-export { isHalfDeployed };
-
 export interface JobOptions extends FollowOptions {
   /** Who runs the job. `schedule` uses up the slots that are due. */
   readonly trigger: string;
