@@ -47,7 +47,7 @@ export async function loadBackupSubject(
     await hideKeptSecrets(deps, stack.name);
     const { desired } = applied;
     const obstacle = deps.redact(error.message);
-    const refuse = (): Promise<never> => Promise.reject(error);
+    const refuse = (): Promise<never> => Promise.reject(new Fault('COMPOSE_INVALID', obstacle, { cause: error }));
     const resolved = {
       ...{ desired, planDigest: desired.digest, secrets, hostFiles: readable, unminted: [], diagnostics: [] },
       ...{ keepSecrets: refuse, model: refuse, modelText: refuse, project: async () => outlineProject(desired) },
