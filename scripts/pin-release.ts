@@ -9,11 +9,13 @@ import { gzipSync } from 'node:zlib';
 import { SftpDouble } from '../test/adapters/archive/sftp/sftp-double.ts';
 import { startReceiver } from '../test/compat/receiver.ts';
 import { startHosts } from '../test/hosts/host-set.ts';
+import { ensurePostgresImages } from '../test/integration/app-images/postgres-images.ts';
 import { startTestProvider } from '../test/server/test-provider.ts';
 import { computeDigests } from './pin-release/digests.ts';
 import {
   API_TOKEN,
   commit,
+  composeWithPostgres,
   composeWithVolume,
   createInstallation,
   ENVIRONMENT,
@@ -23,6 +25,7 @@ import {
   PLAIN_COMPOSE,
   ROOT,
   removeStacks,
+  scheduledJob,
 } from './pin-release/installation.ts';
 import { signIn } from './pin-release/sign-ins.ts';
 
@@ -45,9 +48,9 @@ function writeJson(name: string, value: unknown): void {
 }
 
 async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + 180_000;
+  const deadline = Date.now() + 600_000;
   while (!(await isDone())) {
-    if (Date.now() > deadline) throw new Error(`waited 3 minutes for ${what}`);
+    if (Date.now() > deadline) throw new Error(`waited 10 minutes for ${what}`);
     await sleep(2_000);
   }
 }
@@ -55,10 +58,13 @@ async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<vo
 async function deployAndBackUp(): Promise<Archives> {
   await windlass('apply', '--yes');
   await exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
-  for (const stack of ['pin-shop', 'pin-wiki', 'pin-photos']) await writeNote(stack, 'archived');
+  for (const stack of ['pin-shop', 'pin-wiki', 'pin-photos', 'pin-jobs']) await writeNote(stack, 'archived');
+  const sql = "CREATE TABLE orders AS SELECT generate_series(1, 3) AS id, 'archived' AS note";
+  await exec(ROOT, 'docker', ['exec', 'pin-db-db-1', 'psql', '-U', 'postgres', '-c', sql]);
   const archives: Record<string, string> = {};
-  for (const stack of ['pin-shop', 'pin-cache', 'pin-edge@attic', 'pin-notes', 'pin-site', 'pin-wiki', 'pin-photos'])
-    archives[stack] = await windlass('backup', stack);
+  for (const name of ['shop', 'cache', 'edge@attic', 'notes', 'site', 'wiki', 'photos', 'db', 'jobs'])
+    archives[`pin-${name}`] = await windlass('backup', `pin-${name}`);
+  await windlass('backups', 'drill', 'pin-jobs');
   await windlass('backups', 'replicate');
   await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
   await writeNote('pin-shop', 'damaged');
@@ -72,13 +78,29 @@ async function renameVolume(): Promise<void> {
   await windlass('apply', 'pin-wiki', '--yes');
 }
 
-/** Lets a controller deploy a stack, run a signed restore and announce another request. Then records its API. */
+/** Deploys an update, and holds the stack at the version before it. */
+async function rollBack(): Promise<void> {
+  await commit({ 'stacks/pin-held/compose.yaml': PLAIN_COMPOSE.replace('9999', '8888') });
+  await windlass('apply', 'pin-held', '--yes');
+  await windlass('rollback', 'pin-held', '--hold', '--yes');
+}
+
+/** Runs one slot of a job. Its schedule then becomes a daily one, so that the controller comes to rest. */
+async function runScheduledJob(): Promise<void> {
+  await waitFor('the job', async () => /cleanup +ok; succeeded/.test(await windlass('get', 'pin-jobs')));
+  await commit({ 'stacks/pin-jobs/cleanup.job.yaml': scheduledJob('30 2 * * *') });
+  await waitFor('the new schedule', async () => (await windlass('get', 'pin-jobs')).includes('30 2 * * *'));
+}
+
+/** Lets a controller deploy a stack, run a job, a restore and an upgrade, and announce another request. Then records its API. */
 async function recordController(archives: Archives): Promise<void> {
   const request = (...args: string[]): Promise<string> =>
     exec(FLEET, program, ['request', ...args, '--reason', 'test', '--yes']);
   await commit({ 'stacks/pin-paused/compose.yaml': PLAIN_COMPOSE });
   await request('restore', 'pin-shop', '--archive', archives['pin-shop']!, '--id', 'undo');
   await exec(FLEET, program, ['approve', 'undo', '--yes']);
+  await commit({ 'stacks/pin-db/compose.yaml': composeWithPostgres(18) });
+  await request('upgrade', 'pin-db', '--id', 'postgres-18', '--approve');
   await request('purge', 'pin-cache', '--volumes', 'all', '--id', 'waiting', '--no-approve');
   const controller = spawn(program, ['run'], { cwd: ROOT, env: ENVIRONMENT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
@@ -86,7 +108,9 @@ async function recordController(archives: Archives): Promise<void> {
   controller.stderr.on('data', (chunk) => (log += chunk)).pipe(process.stderr);
   try {
     await waitFor('the restore', async () => /state +succeeded/.test(await windlass('requests', 'undo')));
-    await windlass('wait', 'pin-paused');
+    await waitFor('the upgrade', async () => /state +succeeded/.test(await windlass('requests', 'postgres-18')));
+    await runScheduledJob();
+    await windlass('wait', 'pin-paused', 'pin-db');
     await windlass('suspend', 'pin-paused', '--reason', 'maintenance');
     await exec(ROOT, 'git', ['clone', '-q', 'fleet', 'clone']);
     const readPublished = (): Promise<string> => exec(join(ROOT, 'clone'), program, ['requests', 'undo']);
@@ -129,6 +153,7 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
     `/backups/${archives['pin-edge@attic']}?store=offsite`,
     '/requests',
     '/requests/undo',
+    '/requests/postgres-18',
     '/cli/addresses/pin-edge',
     '/cli/requests/undo/receipt',
   ];
@@ -148,6 +173,9 @@ async function recordCommands(archives: Archives): Promise<void> {
     'get-node': ['get', 'pin-edge@attic'],
     'get-overlay': ['get', 'pin-notes'],
     'get-left-behind': ['get', 'pin-wiki'],
+    'get-schedules': ['get', 'pin-jobs'],
+    'get-held': ['get', 'pin-held'],
+    'get-upgraded': ['get', 'pin-db'],
     'history-rehearsal': ['history', 'pin-wiki'],
     sessions: ['sessions', 'list'],
     history: ['history'],
@@ -158,7 +186,9 @@ async function recordCommands(archives: Archives): Promise<void> {
     'backups-show-overlay': ['backups', 'show', archives['pin-notes']!],
     'backups-show-packed': ['backups', 'show', archives['pin-site']!],
     'backups-show-restic': ['backups', 'show', archives['pin-photos']!],
+    'backups-show-dump': ['backups', 'show', archives['pin-db']!],
     requests: ['requests'],
+    'request-upgrade': ['requests', 'postgres-18'],
     request: ['requests', 'undo'],
     'trust-status': ['trust', 'status'],
     'vault-list': ['vault', 'list'],
@@ -177,6 +207,7 @@ async function recordCommands(archives: Archives): Promise<void> {
     }
 }
 
+await ensurePostgresImages();
 await using cleanup = new AsyncDisposableStack();
 mkdirSync(ROOT);
 cleanup.defer(() => rmSync(ROOT, { recursive: true, force: true }));
@@ -191,6 +222,7 @@ const receiver = cleanup.adopt(await startReceiver(() => isReceiverUp), ({ stop 
 await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url, issuer: provider.issuer });
 const archives = await deployAndBackUp();
 await renameVolume();
+await rollBack();
 await windlass('recovery-kit', 'kit.age');
 await recordController(archives);
 await commit({ 'stacks/pin-new/compose.yaml': PLAIN_COMPOSE });
@@ -204,11 +236,13 @@ const restores = {
   'pin-copy': 'pin-shop',
   'pin-edge@attic': 'pin-edge@attic',
   'pin-site': 'pin-site',
+  'pin-db': 'pin-db',
 };
 writeJson('digests.json', await computeDigests(checkout, join(ROOT, 'state/archives'), archives, restores));
 
 // The packed state still holds the queue. Without the last commit, this pass has nothing to add to it.
 await git('reset', '-q', '--hard', 'HEAD~');
 isReceiverUp = true;
-await windlass('run', '--once');
+// The pass exits with 1, because pin-held is rolled back.
+await windlass('run', '--once').catch((error) => (error.code === 1 ? '' : Promise.reject(error)));
 writeJson('notifications.json', receiver.messages);

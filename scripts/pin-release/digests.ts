@@ -6,6 +6,7 @@ import {
   type Modules,
   SECOND_FLEET,
 } from '../../test/compat/digest-inputs.ts';
+import { POSTGRES } from '../../test/integration/app-images/postgres-images.ts';
 import { exec, ROOT } from './installation.ts';
 
 /** These paths are those of the release, not of this checkout. */
@@ -27,11 +28,16 @@ export async function computeDigests(
 ): Promise<object> {
   const loaded = await Promise.all(MODULE_PATHS.map((path) => import(join(checkout, path))));
   const modules: Modules = Object.assign({}, ...loaded);
-  const imageId = await exec(ROOT, 'docker', ['image', 'inspect', '--format', '{{.Id}}', 'windlass-test/busybox:1']);
+  const images = ['windlass-test/busybox:1', `${POSTGRES}:15`];
+  const imageIds = (await exec(ROOT, 'docker', ['image', 'inspect', '--format', '{{.Id}}', ...images])).split('\n');
   const planned = [];
   for (const [target, stack] of Object.entries(restores)) {
-    const request = { stack, target, archive: archives[stack]!, imageIds: [imageId] };
+    const request = { stack, target, archive: archives[stack]!, imageIds };
     planned.push({ ...request, digest: await computeArchiveDigest(modules, store, request) });
   }
-  return { restores: planned, deploy: await computeDeployDigests(modules, SECOND_FLEET) };
+  return {
+    restores: planned,
+    deploy: await computeDeployDigests(modules, SECOND_FLEET),
+    correctedDeploy: await computeDeployDigests(modules, SECOND_FLEET, (bundled) => bundled),
+  };
 }

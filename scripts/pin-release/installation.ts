@@ -7,6 +7,7 @@ import { stringify } from 'yaml';
 import { type SftpDouble, USER } from '../../test/adapters/archive/sftp/sftp-double.ts';
 import { KIT_PASSPHRASE } from '../../test/compat/release.ts';
 import type { Host } from '../../test/hosts/host.ts';
+import { POSTGRES } from '../../test/integration/app-images/postgres-images.ts';
 import { CLIENT } from '../../test/server/test-provider.ts';
 
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
@@ -16,7 +17,7 @@ export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
 
 const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
-const LOCAL_STACKS = ['pin-shop', 'pin-paused', 'pin-cache', 'pin-site', 'pin-notes', 'pin-wiki', 'pin-photos'];
+const LOCAL_STACKS = ['shop', 'paused', 'cache', 'site', 'notes', 'wiki', 'photos', 'db', 'jobs', 'held'];
 /** With more files than this, an archive packs them. */
 const MAX_UNPACKED_FILES = 256;
 
@@ -25,6 +26,23 @@ const DATA_COMPOSE = `services:\n  web: { ${SERVICE}, volumes: ["./motd:/motd:ro
 
 export const composeWithVolume = (volume: string): string =>
   `services: { web: { ${SERVICE}, volumes: ["${volume}:/data"] } }\nvolumes: { ${volume}: {} }\n`;
+
+export const composeWithPostgres = (major: 15 | 18): string =>
+  stringify({
+    services: {
+      db: {
+        image: `${POSTGRES}:${major}`,
+        network_mode: 'none',
+        environment: { POSTGRES_PASSWORD: 'the password of the pinned database' },
+        volumes: [`data:/var/lib/postgresql${major === 15 ? '/data' : ''}`],
+        healthcheck: { test: ['CMD', 'pg_isready', '-h', 'localhost'], interval: '2s', start_period: '5m' },
+      },
+    },
+    volumes: { data: {} },
+  });
+
+export const scheduledJob = (cron: string): string =>
+  `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo cleaned\nschedule: { cron: "${cron}", timezone: Europe/Berlin }\n`;
 
 /** A kit and the controller's backups would save this machine's proxy and CA variables. */
 export const ENVIRONMENT = { PATH: process.env['PATH'], HOME: ROOT, WINDLASS_KIT_PASSPHRASE: KIT_PASSPHRASE };
@@ -78,6 +96,12 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-edge/stack.yaml': `${STACK}node: attic\nhooks: { post_install: [{ sleep: 1s }] }\n`,
     'stacks/pin-notes/compose.yaml': `services: { web: { ${SERVICE}, env_file: app.env, volumes: ["./data:/data"] } }\n`,
     'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["./www:/www:ro"] } }\n`,
+    'stacks/pin-db/compose.yaml': composeWithPostgres(15),
+    'stacks/pin-db/stack.yaml': `${STACK}databases: { db: postgres }\n`,
+    'stacks/pin-jobs/compose.yaml': composeWithVolume('data'),
+    'stacks/pin-jobs/stack.yaml': `${STACK}backup: { schedule: "0 3 * * *", drill: { schedule: "0 4 * * 0" } }\n`,
+    'stacks/pin-jobs/cleanup.job.yaml': scheduledJob('* * * * *'),
+    'stacks/pin-held/compose.yaml': PLAIN_COMPOSE,
     ...Object.fromEntries(pages),
   });
 }
@@ -128,8 +152,8 @@ export async function createInstallation(
 
 export async function removeStacks(): Promise<void> {
   const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
-  for (const stack of LOCAL_STACKS) await docker('compose', '-p', stack, 'down', '--volumes', '--timeout', '1');
-  // The restore and the rename left these volumes, and no container names them any more.
-  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki)_data');
+  for (const name of LOCAL_STACKS) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
+  // The restore, the upgrade and the rename left these volumes, and no container names them any more.
+  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
 }

@@ -72,7 +72,7 @@ export function declareFleet(world: RestoreWorld, { files, nodes = [], overlay }
   return sim.source.push(files);
 }
 
-export async function computeDeployDigests(modules: Modules, declared: Fleet) {
+export async function computeDeployDigests(modules: Modules, declared: Fleet, selectTemplates = withoutCorrections) {
   const world = new modules.RestoreWorld();
   const { sim } = world;
   try {
@@ -82,7 +82,7 @@ export async function computeDeployDigests(modules: Modules, declared: Fleet) {
     sim.deps = { ...sim.deps, settings };
     const { fleet } = await new modules.OperationContext(sim.deps).reader.read(revision);
     // The pinned plan installs the templates that deployed stacks keep. A new stack gets the corrected ones.
-    sim.deps = { ...sim.deps, settings: { ...settings, bundled: withoutCorrections(settings.bundled) } };
+    sim.deps = { ...sim.deps, settings: { ...settings, bundled: selectTemplates(settings.bundled) } };
     const { code, out, err } = await modules.windlass(sim, ['plan', '-o', 'json']);
     if (code !== 0) throw new Error(`the plan failed: ${err}${out}`);
     const plan = JSON.parse(out);

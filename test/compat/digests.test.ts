@@ -13,7 +13,7 @@ import {
   type Restore,
   SECOND_FLEET,
 } from './digest-inputs.ts';
-import { FIRST_RELEASE, Installation, LATER_RELEASES } from './release.ts';
+import { FIRST_RELEASE, FOURTH_RELEASE, Installation, LATER_RELEASES } from './release.ts';
 
 const CURRENT = {
   DirStore,
@@ -58,4 +58,9 @@ describe.each([
       expect(await computeArchiveDigest(CURRENT, installation.pathOf('state/archives'), request)).toBe(digest);
     },
   );
+});
+
+it('has the digests of release 8752a3cb for new stacks, which get the corrected templates of the bundled apps', async () => {
+  const digests = await computeDeployDigests(CURRENT, SECOND_FLEET, (bundled) => bundled);
+  expect(digests).toEqual(FOURTH_RELEASE.readJson('digests.json').correctedDeploy);
 });

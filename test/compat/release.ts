@@ -50,8 +50,9 @@ export class Release {
 export const FIRST_RELEASE = new Release('0.1.0');
 export const SECOND_RELEASE = new Release('1b478c4c');
 export const THIRD_RELEASE = new Release('3e1ec3ae');
+export const FOURTH_RELEASE = new Release('8752a3cb');
 /** These have nodes, an overlay, an encrypted replica, notifications and the API. */
-export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE];
+export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 export const KIT_PASSPHRASE = 'the passphrase of the pinned kit';
 /** These goldens need Compose and an engine, so test/e2e compares them. */

@@ -1,5 +1,5 @@
 // The current program opens the releases' state and archives. Its JSON may gain fields but loses and changes none.
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
@@ -7,10 +7,11 @@ import { redactor } from '../../src/adapters/process/redact.ts';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
+import { readRecord } from '../../src/bootstrap/settings/record.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
 import { listRehearsals } from '../../src/operations/rehearse/stored-results.ts';
 import { State } from '../../src/state/state.ts';
-import { ENGINE_GOLDENS, Installation, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from './release.ts';
+import { ENGINE_GOLDENS, FOURTH_RELEASE, Installation, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from './release.ts';
 
 type Listed = { id: string; stack: string };
 
@@ -50,6 +51,7 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
 describe.each([
   { release: SECOND_RELEASE, versions: [4, 5] },
   { release: THIRD_RELEASE, versions: [6, 6] },
+  { release: FOURTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
@@ -104,5 +106,25 @@ it('finds the rehearsal and the mounts that release 3e1ec3ae recorded', async ()
   expect(state.stack.storage.get('pin-wiki')).toMatchObject({
     uses: [{ service: 'web', target: '/data', location: { kind: 'volume', name: 'pin-wiki_pages' } }],
     leftBehind: [{ location: { kind: 'volume', name: 'pin-wiki_data' } }],
+  });
+});
+
+describe('release 8752a3cb', { timeout: 60_000 }, () => {
+  it('has an archive of version 7, whose dump can be extracted', async () => {
+    await using installation = await Installation.unpack(FOURTH_RELEASE);
+    const { id, manifest } = FOURTH_RELEASE.readGolden('backups-show-dump').output;
+    expect(manifest.version).toBe(7);
+    await installation.run(['backups', 'extract', id, 'db.sql', '--to', 'rescued']);
+    expect(readFileSync(installation.pathOf('rescued/db.sql'), 'utf8')).toContain('3\tarchived');
+  });
+
+  it('has a record of its settings, which names its windlass.yaml', async () => {
+    await using installation = await Installation.unpack(FOURTH_RELEASE);
+    const [stateDir, path] = [installation.pathOf('state'), installation.pathOf('state/settings.json')];
+    const recorded = JSON.parse(readFileSync(path, 'utf8'));
+    // The record counts only in the folder in which it was written.
+    writeFileSync(path, JSON.stringify({ ...recorded, stateDir }));
+    expect(readRecord(stateDir)).toEqual({ ...recorded, stateDir });
+    expect(recorded.settingsPath).toMatch(/\/windlass\.yaml$/);
   });
 });
