@@ -87,6 +87,14 @@ describe('beside a backup', () => {
     expect(await fleet.within(4_000, () => fleet.runs(3))).toBe(true);
   });
 
+  it('a commit is a fix if a service has begun to fail while another is stopped', async () => {
+    const { fleet, getRun } = await startBackup('read');
+    fleet.sim.world.setHealth('shop-web-1', 'unhealthy');
+    fleet.release(3);
+    expect(await fleet.within(15_000, () => fleet.runs(3))).toBe(true);
+    expect(getRun().outcome).toBe('cancelled');
+  });
+
   it('the retries of a failing deploy wait, so that the stack still gets its backups', async () => {
     const fleet = await SlowWorkFleet.deploy();
     await fleet.startController();

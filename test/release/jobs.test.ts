@@ -222,7 +222,7 @@ describe('a job that runs each minute', { timeout: 900_000 }, () => {
   it('delays a restore, and goes on after it', async () => {
     const [{ id }] = await read<{ id: string }[]>('backups', 'list', SHOP);
     await fleet.submitRequest('back', 'restore', SHOP, '--archive', id);
-    await untilLogged('job bill is running');
+    await untilLogged('job bill has been running');
     await release();
     await untilLogged('request back succeeded');
     await untilLogged('job bill succeeded');

@@ -1,4 +1,5 @@
 // Decides which deploys are remedies. A remedy does not wait for a backup or a rehearsal, but cancels it.
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listBackupStops } from '../guards/backup-stops.ts';
@@ -21,14 +22,27 @@ export function findRemedy(deps: Dependencies, evaluated: EvaluatedStack): Remed
   const operation = getGuardedOperation(evaluated);
   if (operation === 'heal') return null;
   if (rolledBackFrom) return { stack, operation, name: 'a rollback', endsDeploys: true };
-  // The services that a backup has stopped make any stack look as if it failed.
-  const isFailing =
-    listBackupStops(deps, stack).size > 0
-      ? attempt !== null || deps.state.stack.quiesced.get(stack)?.some(({ wasFailing }) => wasFailing)
-      : overtakesJobs(deps, evaluated);
-  if (!isFailing && !hasUnresolvedFailure(deps.store.conditions(stack))) return null;
+  if (!isFailing(deps, evaluated)) return null;
   // Two processes that deploy the same fix must not keep cancelling each other's rehearsal.
   return { stack, operation, name: 'the fix of a failing stack', endsDeploys: !isAttemptOf(attempt, evaluated) };
+}
+
+function isFailing(deps: Dependencies, evaluated: EvaluatedStack): boolean {
+  const { name, applied, attempt, index } = evaluated;
+  if (attempt || hasUnresolvedFailure(deps.store.conditions(name))) return true;
+  const stopped = listBackupStops(deps, name);
+  if (!applied || stopped.size === 0) return overtakesJobs(deps, evaluated);
+  // The services that a backup has stopped make any stack look as if it failed, so only the others count.
+  return (
+    (deps.state.stack.quiesced.get(name) ?? []).some(({ wasFailing }) => wasFailing) ||
+    listProjectContainers(index, applied.project).some(
+      ({ service, oneOff, state, health }) =>
+        !oneOff &&
+        applied.roles[service] === 'running' &&
+        !stopped.has(service) &&
+        (state !== 'running' || health === 'unhealthy'),
+    )
+  );
 }
 
 /** A deploy that keeps failing would otherwise cancel every backup, just when the stack needs one most. */
