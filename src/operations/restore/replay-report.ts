@@ -12,19 +12,23 @@ export interface ReplayReport {
 export const describeSkipped = (count: number, id: string): string =>
   `went past ${plural(count, 'failed statement')}, which \`windlass requests ${id}\` lists on the controller's host`;
 
+const HINT = 'if the cause is an index or a constraint, a new request with `--replay skip-failed` goes past it';
+
 export function createReplayReport(journal: RestoreJournal): ReplayReport {
   const addOutput = (service: string, lines: readonly string[]) => ({
     replayOutput: { ...journal.record.replayOutput, [service]: lines.map((line) => journal.ctx.deps.redact(line)) },
   });
   return {
     onSkipped(service, statements) {
-      if (statements.length === 0) return;
       const lines = statements.map((statement) => `skipped ${statement}`);
+      // An interrupted attempt may have left its output.
+      if (lines.length === 0) return journal.record.replayOutput && journal.save(addOutput(service, []));
       journal.report(`database ${service}`, describeSkipped(lines.length, 'ID'), addOutput(service, lines));
     },
     onFailed(service, error) {
-      const output = error instanceof Fault ? error.data['output'] : undefined;
-      if (Array.isArray(output)) journal.save(addOutput(service, output));
+      if (!(error instanceof Fault) || !Array.isArray(error.data['output'])) return;
+      const maySkip = error.code === 'REPLAY_FAILED' && !journal.plan.skipsFailed;
+      journal.save(addOutput(service, [...error.data['output'], ...(maySkip ? [HINT] : [])]));
     },
   };
 }

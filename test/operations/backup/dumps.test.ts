@@ -16,6 +16,11 @@ import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { type BackupOptions, backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { listContainerJobs } from '../../../src/operations/mounted-files/stack-mounts.ts';
+import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
+import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
+import { createReplayReport } from '../../../src/operations/restore/replay-report.ts';
+import { RestoreJournal } from '../../../src/operations/restore/restore-journal.ts';
+import { createRestoreRecord } from '../../../src/operations/restore/restore-record.ts';
 import type { ContainerEngine } from '../../../src/ports/container-engine.ts';
 import { listDumpProblems } from '../../../src/state/dump-proofs.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
@@ -97,6 +102,12 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     stopServer: () => sim.run(sim.deps.engine.stop(sim.world.container('shop-db-1').id, QUIET_CALL.signal)),
     validate: async () =>
       (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result.diagnostics,
+    async planRestore(archive: string, replay?: 'skip-failed') {
+      const request = { stack: 'shop', archive, ...(replay && { replay }) };
+      const planned = await sim.run(planRestore(ctx, request, QUIET_CALL.signal));
+      if (planned.kind === 'wait') throw new Error(planned.why);
+      return planned.plan;
+    },
     async backUp(options: Partial<BackupOptions> = {}) {
       const result = await sim.run(backup(ctx, 'shop', { signal: QUIET_CALL.signal, note, ...options }));
       return { ...result, manifest: (await readArchive(backend, result.archive)).manifest };
@@ -298,5 +309,26 @@ describe('a declared database', () => {
     const { partial, manifest } = await (await deployShop(DATABASES, '/srv/postgres')).backUp();
     expect(partial).toBe(true);
     expect(manifest.databases).toBeUndefined();
+  });
+});
+
+describe('the restore of a dump', () => {
+  it('goes past failed statements only if its request says so', async () => {
+    const shop = await deployShop(DATABASES);
+    const { archive } = await shop.backUp();
+    expect(await shop.planRestore(archive)).not.toHaveProperty('skipsFailed');
+    expect(await shop.planRestore(archive, 'skip-failed')).toHaveProperty('skipsFailed', true);
+  });
+
+  it('keeps the statements that failed or were skipped out of what is published', async () => {
+    const { sim, backUp, planRestore } = await deployShop(DATABASES);
+    const record = createRestoreRecord(sim.deps, 'back', await planRestore((await backUp()).archive), []);
+    const report = createReplayReport(new RestoreJournal(sim.ctx, record));
+    report.onSkipped('db', ['CREATE INDEX by_customer']);
+    report.onFailed('other', new Fault('REPLAY_FAILED', 'failed', { data: { output: ['COPY customers'] } }));
+    expect(JSON.stringify(listRequestProgress(sim.deps, 'back'))).not.toContain('customer');
+    const onHost = listRequestProgress(sim.deps, 'back', { namesTables: true });
+    expect(onHost).toContainEqual({ item: 'replay of db', state: 'skipped CREATE INDEX by_customer' });
+    expect(onHost).toContainEqual({ item: 'replay of other', state: 'COPY customers' });
   });
 });
