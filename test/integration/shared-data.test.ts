@@ -113,7 +113,7 @@ describe('before anyone signs', () => {
   });
 
   it("names the reader that the writer's restore affects", async () => {
-    expect(await describeRequestSharing(ctx, request(CLOUD, archives.cloud))).toContainEqual(
+    expect(await describeRequestSharing(ctx, request(CLOUD, archives.cloud), signal)).toContainEqual(
       expect.stringMatching(`${VIEWER} also reads .*${CLOUD}_files`),
     );
   });

@@ -35,7 +35,7 @@ export async function listRequestDiscards(
   const members = await readRestoredArchives(deps, request);
   const measureReplaced = async ({ target, manifest }: RestoredArchive): Promise<readonly Discard[]> => {
     const applied = deps.store.applied(target);
-    const { kept } = await reviewSharing(ctx, { target, manifest }, members);
+    const { kept } = await reviewSharing(ctx, { target, manifest }, members, signal);
     const replaced = listDataReplacedByArchive(deps, applied, manifest).filter((data) => !isKeptWhole(kept, data));
     const located = applied?.desired.swarm ? await locateVolumes(ctx.forStack(target), applied.desired, signal) : null;
     const withNode = (data: ReplacedData): ReplacedData => {
@@ -53,11 +53,15 @@ export async function listRequestDiscards(
 }
 
 /** Names the other stacks whose data a restore or recovery replaces or leaves alone. Throws like `listRequestDiscards`. */
-export async function describeRequestSharing(ctx: OperationContext, request: Request): Promise<readonly string[]> {
+export async function describeRequestSharing(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
   const members = await readRestoredArchives(ctx.deps, request);
   const lines: string[] = [];
   for (const member of members)
-    for (const line of (await reviewSharing(ctx, member, members)).lines)
+    for (const line of (await reviewSharing(ctx, member, members, signal)).lines)
       lines.push(request.kind === 'Recover' ? `${member.target}: ${line}` : line);
   return lines;
 }

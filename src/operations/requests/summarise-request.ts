@@ -52,7 +52,7 @@ export async function summariseRequest(
     isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
   if (isPending && archive && request)
-    for (const line of (await attempt(describeRequestSharing(ctx, request))) ?? []) warnings.add(line);
+    for (const line of (await attempt(describeRequestSharing(ctx, request, signal))) ?? []) warnings.add(line);
   if (isPending && archive && request?.kind === 'Recover')
     for (const line of (await attempt(describeRequestRotations(ctx, request, signal))) ?? []) warnings.add(line);
   const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;

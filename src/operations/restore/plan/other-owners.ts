@@ -1,6 +1,6 @@
 // Compares an archive with what the other stacks mount: which of its data a restore leaves alone, and who else sees
-// the rest change. It needs only manifests and the stored state, so it also serves the summary for approvers.
-import { join } from 'node:path';
+// the rest change. It reads no payload, so it also serves the summary for approvers.
+import { dirname, join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import type { ReplacedData } from '../../../core/request/discard.ts';
@@ -9,24 +9,29 @@ import {
   descend,
   formatLocation,
   getHostPath,
+  isHostResource,
   type Location,
   overlaps,
   readBacking,
 } from '../../../core/storage/location.ts';
 import {
   type ArchivedPlace,
+  type KeptPart,
   listKeptParts,
   listOtherUsers,
   type StackMounts,
 } from '../../../core/storage/ownership.ts';
+import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { KeptData } from '../../../state/records/restore-plan.ts';
 import { createLinkResolver, type LinkResolver, resolveMountLinks } from '../../backup/capture/resolve-links.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { readPins } from '../../overlay/pins.ts';
+import { isUnrestoredHold } from '../../reconcile/request-holds.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { listFleetMounts } from '../../storage/fleet-mounts.ts';
 import { isExcludedPath, listArchivedGlobs } from '../switch/excluded-paths.ts';
+import { mayHoldData } from '../switch/kept-data.ts';
 import { isPathPayload, toTreePath } from './archived-paths.ts';
 import { toRepositoryPath } from './overlay-data.ts';
 import { mayKeepName } from './private-data.ts';
@@ -53,7 +58,8 @@ interface Located {
 export async function reviewSharing(
   parent: OperationContext,
   { target, manifest }: RestoredArchive,
-  members: readonly RestoredArchive[] = [],
+  members: readonly RestoredArchive[],
+  signal: AbortSignal,
 ): Promise<Sharing> {
   const ctx = parent.forStack(target);
   const { deps } = ctx;
@@ -61,7 +67,11 @@ export async function reviewSharing(
   const peers = members.filter((member) => member.target !== target);
   // A copy that arrives under a new name or on a new node must find its places empty, which another check ensures.
   const isInPlace = target === manifest.stack || deps.store.applied(target) !== null;
-  const stored = isInPlace ? listFleetMounts(deps) : [];
+  const deployed = listFleetMounts(deps);
+  const lost = listLostMounts(deps, peers).filter(
+    ({ stack }) => stack !== target && deployed.every((other) => other.stack !== stack),
+  );
+  const stored = isInPlace ? [...deployed, ...lost] : [];
   const locations = manifest.payloads.flatMap((payload) => locate(deps, { target, manifest }, payload) ?? []);
   const hasHostPath = locations.some(({ location }) => getHostPath(location) !== null);
   const fleet = hasHostPath ? await resolveMountLinks(stored, resolve) : stored;
@@ -71,7 +81,13 @@ export async function reviewSharing(
   for (const place of await listPlaces(deps, { target, manifest }, fleet, resolve)) {
     const { location, payload } = place;
     const name = location.kind === 'volume' ? location.name : location.path;
-    const parts = listKeptParts(place, others, rivals);
+    const parts: KeptPart[] = [];
+    for (const part of listKeptParts(place, others, rivals)) {
+      // A lost stack may start before this switch, and what it then writes to an empty place must not block the data.
+      const isLost = part.reason === 'writer' && lost.some(({ stack }) => stack === part.stack);
+      const live = location.kind === 'volume' ? { kind: location.kind, name } : toFolder(join(name, part.path));
+      if (!isLost || (manifest.runtime !== 'swarm' && (await mayHoldData(deps, live, signal)))) parts.push(part);
+    }
     kept.push(...parts.map((part) => ({ ...part, kind: payload.kind, payload: payload.name, name })));
     lines.push(...parts.map((part) => describeKeptData(formatLocation(descend(location, part.path)), part)));
     for (const { stack, isWriter } of listOtherUsers(place, parts, others))
@@ -85,6 +101,24 @@ export async function reviewSharing(
       jointVolumes.push(name);
   }
   return { kept, jointVolumes, lines };
+}
+
+const toFolder = (path: string): DataLocation => ({ kind: 'folder', path, within: dirname(path) });
+
+/** Lists what the stacks that wait for a recovery used to mount. Their data may have outlived the host, as on a share. */
+function listLostMounts({ state, store }: Dependencies, peers: readonly RestoredArchive[]): readonly StackMounts[] {
+  const recorded = [...state.stack.storage.entries()].flatMap(([stack, { uses }]) =>
+    store.holds(stack).some(isUnrestoredHold) ? { stack, uses } : [],
+  );
+  const archived = peers.flatMap(({ target: stack, manifest }) => {
+    if (stack !== manifest.stack || recorded.some((other) => other.stack === stack)) return [];
+    const node = getNodeName(stack);
+    const locate = (source: string): Location =>
+      source.startsWith('/') ? { kind: 'path', node, path: source } : { kind: 'volume', node, name: source };
+    const sources = (manifest.mounts ?? []).map(({ source }) => source).filter((source) => !isHostResource(source));
+    return { stack, uses: sources.map((source) => ({ location: locate(source), isWritable: true })) };
+  });
+  return [...recorded, ...archived];
 }
 
 export const explainKeptData = ({ stack, reason }: Pick<KeptData, 'stack' | 'reason'>): string =>

@@ -245,7 +245,7 @@ export async function planRestore(
   const overlayPaths = await planOverlayPaths(deps, restored, origins);
   const inOverlay = overlayPaths.length > 0 ? { overlayPaths } : {};
   // Nothing else mounts the data of a drill.
-  const sharing = request.enclosed ? null : await reviewSharing(nodeCtx, { target, manifest }, members);
+  const sharing = request.enclosed ? null : await reviewSharing(nodeCtx, { target, manifest }, members, signal);
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,

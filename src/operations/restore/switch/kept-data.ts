@@ -29,7 +29,7 @@ export async function listKeptData(
   return kept;
 }
 
-async function mayHoldData(deps: Dependencies, location: DataLocation, signal: AbortSignal): Promise<boolean> {
+export async function mayHoldData(deps: Dependencies, location: DataLocation, signal: AbortSignal): Promise<boolean> {
   const { payloads } = requireArchiveTools(deps);
   if (location.kind === 'volume' && (await payloads.inspectVolume(location.name, signal)) === null) return false;
   try {
