@@ -17,6 +17,11 @@ export class ShopClient {
     this.#url = url;
   }
 
+  /** The number of the newest order, acknowledged or not. */
+  get lastId(): number {
+    return this.#lastId;
+  }
+
   /** Writes the next order, and returns whether it was acknowledged. */
   async write(): Promise<boolean> {
     const id = ++this.#lastId;

@@ -1,7 +1,7 @@
 // The error that ends a history, and the wait that raises it when a bound has passed.
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6';
+export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6' | 'G7';
 
 /** Many times what a step takes on a busy machine, and far below the ten minutes after which a deploy gives up. */
 const BOUND_MS = 90_000;

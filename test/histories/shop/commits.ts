@@ -1,7 +1,17 @@
 // The steps that push commits to the shop, good and bad, and those that take them back.
-import { requireSuccess, runCommand } from '../steps/step.ts';
 import type { Defect } from './release.ts';
-import { CHANGES, type Change, isReady, push, pushAny, type Step, waitForMoment } from './step.ts';
+import { rollBack } from './remedies.ts';
+import {
+  CHANGES,
+  type Change,
+  isDeployable,
+  isReady,
+  isServing,
+  push,
+  pushAny,
+  type Step,
+  waitForMoment,
+} from './step.ts';
 
 const WEIGHTS: Partial<Record<Change, number>> = { 'release with a migration': 7, 'convert the database files': 5 };
 
@@ -33,13 +43,13 @@ const defectSteps = Object.entries(DEFECTS).map(
   ([defect, { weight, changes }]): Step => ({
     name: defect,
     weight,
-    isPossible: isReady,
+    isPossible: (model, { head }) => isReady(model) && (defect !== 'failing build' || head.release.isBuilt),
     async run(scene, choices) {
       const { model, judge, note } = scene;
       const change = choices.pick(changes);
       const oldApp = await judge.identifyApp();
       note(change);
-      await push(scene, change, defect as Defect);
+      await push(scene, change, { defect: defect as Defect });
       model.phase = (await judge.expectFailure(oldApp)) ? 'contained' : 'down';
     },
   }),
@@ -49,10 +59,17 @@ const cureSteps = ['fix', 'revert'].map(
   (name): Step => ({
     name,
     weight: name === 'fix' ? 12 : 6,
-    isPossible: (model) => !isReady(model),
-    async run({ model, world, judge }) {
+    isCure: true,
+    isPossible: (model) => !isServing(model),
+    async run(scene) {
+      const { model, world, judge, note } = scene;
       await judge.requireLimitedAttempts();
       await world.commit(name === 'fix' ? { ...world.head.release, defect: null } : judge.lastGood.release, name);
+      if (!isDeployable(world) && (await judge.isRefusedByOldTool())) {
+        note('which the old migration tool refuses, so roll back');
+        model.phase = 'down';
+        return rollBack(scene, false);
+      }
       await judge.expectReady();
       model.phase = 'ready';
     },
@@ -72,24 +89,6 @@ export const COMMIT_STEPS: readonly Step[] = [
       await waitForMoment(scene, choices);
       await push(scene, 'release with a migration');
       await scene.judge.expectReady();
-    },
-  },
-  {
-    name: 'release, roll back and resume',
-    weight: 2,
-    isPossible: isReady,
-    async run(scene, choices) {
-      const { world, judge, note } = scene;
-      const { release } = world.head;
-      const change = choices.pick(['release with a migration', 'change the app and the database']);
-      note(change);
-      await push(scene, change);
-      await judge.expectReady();
-      requireSuccess(await runCommand(world, 'rollback', world.stack, '--yes'));
-      await judge.expectRollback();
-      await judge.expectService(release);
-      requireSuccess(await runCommand(world, 'resume', world.stack));
-      await judge.expectReady();
     },
   },
 ];

@@ -1,16 +1,20 @@
 // The steps that change how the shop's data is protected, and the one that restores it.
 import { Violation } from '../judges/violation.ts';
 import { requireSuccess, runCommand } from '../steps/step.ts';
-import { run } from '../system/run.ts';
 import { BACKUP_OBSTACLE } from './release.ts';
-import { isReady, pushAny, type Scene, type Step } from './step.ts';
+import { isReady, isServing, pushAny, type Scene, type Step } from './step.ts';
 
-async function backUp({ world }: Scene): Promise<string> {
-  const { Id } = (await world.findContainer('app'))!;
-  await run(['docker', 'exec', Id, 'rm', '-f', BACKUP_OBSTACLE], world.folder);
+export async function backUp({ model, world, judge, note }: Scene): Promise<void> {
+  const { client } = world;
+  const release = model.decisions.wanted;
+  note(`back up version ${release.version}`);
+  await world.runIn('app', `rm -f ${BACKUP_OBSTACLE}`);
+  const orders = [...client.acknowledged];
   const output = await runCommand(world, 'backup', world.stack, '-o', 'json');
   requireSuccess(output);
-  return /"archive": ?"(\w+)"/.exec(output.out)![1]!;
+  const id = /"archive": ?"(\w+)"/.exec(output.out)![1]!;
+  model.archive = { id, release, orders, lastOrder: client.lastId };
+  await judge.expectCurrent();
 }
 
 async function restore({ world, judge }: Scene, archive: string): Promise<void> {
@@ -45,30 +49,29 @@ export const DATA_STEPS: readonly Step[] = [
     },
   },
   {
-    name: 'back up, restore and resume',
-    weight: 10,
-    isPossible: isReady,
+    name: 'restore',
+    weight: 14,
+    isPossible: (model) => isServing(model) && model.decisions.last !== 'restore',
     async run(scene, choices) {
-      const { world, judge } = scene;
+      const { model, world, judge, note } = scene;
       const { client } = world;
-      const { release } = world.head;
-      // An order that arrives during the backup may be in the archive or not.
-      const before = client.acknowledged.length;
-      const archive = await backUp(scene);
+      if (!model.archive) {
+        await backUp(scene);
+        if (isReady(model) && choices.chance(0.5)) await pushAny(scene, choices);
+        await judge.expectCurrent();
+      }
+      const { id, release, orders, lastOrder } = model.archive!;
+      note(`to version ${release.version}`);
       await client.stop();
-      const after = client.acknowledged.length;
-      if (choices.chance(0.5)) await pushAny(scene, choices);
-      await judge.expectReady();
-      await restore(scene, archive);
-
-      const later = client.acknowledged.slice(after);
-      client.acknowledged.length = before;
-      await judge.expectService(release);
+      const lastLostOrder = client.lastId;
+      await restore(scene, id);
+      model.decisions.recordRestore(release);
+      model.phase = 'diverted';
+      client.acknowledged.splice(0, Infinity, ...orders);
+      await judge.expectWanted();
       for (const kind of ['orders', 'uploads'] as const)
-        if ((await client.list(kind)).some((id) => later.includes(id)))
-          throw new Violation('G6', `the restored ${kind} are not those of the archive`);
-      requireSuccess(await runCommand(world, 'resume', world.stack));
-      await judge.expectReady();
+        if ((await client.list(kind)).some((order) => order > lastOrder && order <= lastLostOrder))
+          throw new Violation('G7', `the restored ${kind} are not those of the archive`);
     },
   },
 ];

@@ -4,16 +4,16 @@ import { requireSuccess, runCommand } from '../steps/step.ts';
 import { getService, isRunning } from '../system/engine.ts';
 import { run } from '../system/run.ts';
 import { BACKUP_OBSTACLE } from './release.ts';
-import { isReady, type Model, pushAny, type Scene, type Step, waitForMoment } from './step.ts';
+import { isReady, isServing, type Model, pushAny, type Scene, type Step, waitForMoment } from './step.ts';
 
 /** Each heal within an hour doubles the delay of the next. */
-const MAX_INCIDENTS = 3;
+export const MAX_INCIDENTS = 3;
 const ACTIONS = { stop: ['stop'], kill: ['kill'], remove: ['rm', '--force'] };
 
 const allowsIncident = (model: Model): boolean => isReady(model) && model.incidents < MAX_INCIDENTS;
-const listServers = ({ judge }: Scene): string[] => [judge.lastGood.release.database, 'app', 'worker', 'proxy'];
+const listServers = ({ model }: Scene): string[] => [model.decisions.wanted.database, 'app', 'worker', 'proxy'];
 
-async function disturb(scene: Scene, action: keyof typeof ACTIONS, services: readonly string[]): Promise<void> {
+export async function disturb(scene: Scene, action: keyof typeof ACTIONS, services: readonly string[]): Promise<void> {
   const { model, world, note } = scene;
   note(`${action} ${services.join(', ')}`);
   model.incidents++;
@@ -21,20 +21,20 @@ async function disturb(scene: Scene, action: keyof typeof ACTIONS, services: rea
   await run(['docker', ...ACTIONS[action], ...victims.map(({ Id }) => Id)], world.folder);
 }
 
-async function expectHeal(scene: Scene): Promise<void> {
+export async function expectHeal(scene: Scene): Promise<void> {
   const { model, world, judge } = scene;
   await judge.waitForStatus('G5', 'all servers run again', async () => {
     const running = (await world.listContainers()).filter(isRunning).map(getService);
     return listServers(scene).every((service) => running.includes(service));
   });
-  await (isReady(model) ? judge.expectReady() : judge.expectService(judge.lastGood.release));
+  await (isServing(model) ? judge.expectCurrent() : judge.expectService(model.decisions.wanted));
 }
 
 export const INCIDENT_STEPS: readonly Step[] = [
   {
     name: 'lose a container',
     weight: 4,
-    isPossible: allowsIncident,
+    isPossible: (model) => isServing(model) && model.incidents < MAX_INCIDENTS,
     async run(scene, choices) {
       await disturb(scene, choices.pick(['stop', 'kill', 'remove']), [choices.pick(listServers(scene))]);
       await expectHeal(scene);
@@ -84,10 +84,9 @@ export const INCIDENT_STEPS: readonly Step[] = [
     async run({ world, judge, note }, choices) {
       await world.commit({ ...world.head.release, hasBackupHooks: true }, 'Back up in maintenance mode');
       await judge.expectReady();
-      const { Id } = (await world.findContainer('app'))!;
       const fails = choices.chance(0.6);
       note(fails ? 'which fails' : 'which succeeds');
-      await run(['docker', 'exec', Id, ...(fails ? ['touch'] : ['rm', '-f']), BACKUP_OBSTACLE], world.folder);
+      await world.runIn('app', `${fails ? 'touch' : 'rm -f'} ${BACKUP_OBSTACLE}`);
       const output = await runCommand(world, 'backup', world.stack);
       if (!fails) requireSuccess(output);
       else if (output.code === 0) throw new Violation('G6', 'the backup succeeded although its hook failed');

@@ -1,7 +1,9 @@
-// Judges the shop by what its client, its worker and its database have seen.
+// Judges the shop by what its client, its worker and its database have seen, and by what its operator has asked for.
 import { isIdle } from '../judges/judge.ts';
 import { type Guarantee, Violation, waitFor } from '../judges/violation.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
+import type { Alert } from './alerts.ts';
+import type { Decision, Decisions } from './decisions.ts';
 import { ATTEMPTS, type Defect, getAttemptMark, type Release } from './release.ts';
 import type { ShopWorld, Version } from './world.ts';
 
@@ -16,6 +18,14 @@ const POLL_MS = 500;
 /** These end a deploy before it has migrated the data or replaced the app. */
 const EARLY_DEFECTS: readonly (Defect | null)[] = ['invalid file', 'failing build', 'failing migration'];
 
+/** What the Ready condition must say while the newest commit is kept out. */
+const REASONS: Record<Decision, string> = {
+  git: 'OutsideWindow',
+  rollback: 'RolledBack',
+  'held rollback': 'RolledBack',
+  restore: 'Held',
+};
+
 const isTrue = (status: StackStatus, type: string): boolean => findCondition(status, type)?.status === 'True';
 const isRolledBack = (status: StackStatus): boolean => findCondition(status, 'Ready')?.reason === 'RolledBack';
 
@@ -25,11 +35,13 @@ const keepsOldApp = ({ defect, isStartFirst }: Release): boolean =>
 
 export class ShopJudge {
   readonly #world: ShopWorld;
+  readonly #decisions: Decisions;
   /** The last time that the stack was Ready: its version, the number of commits, and the highest schema. */
   #last: { readonly version: Version; readonly commits: number; readonly schema: number } | undefined;
 
-  constructor(world: ShopWorld) {
+  constructor(world: ShopWorld, decisions: Decisions) {
     this.#world = world;
+    this.#decisions = decisions;
   }
 
   get lastGood(): Version {
@@ -69,7 +81,61 @@ export class ShopJudge {
     });
     await this.expectService(release);
     await this.#requireNoOldWorker();
+    const others = world.versions.slice(this.#last?.commits ?? 0, -1);
+    // A commit that is broken or frozen has not run, and a request's commit repeats the release before it.
+    const hasRivals = others.some(({ release: other }) => other !== release && !other.defect && !other.isFrozen);
+    this.#decisions.recordDeploy(release, !hasRivals);
     this.#last = { version: world.head, commits: world.versions.length, schema: world.findHighest('schema') };
+  }
+
+  /** Requires that the version which the operator last asked for serves instead of the newest commit. */
+  async expectWanted(): Promise<void> {
+    const { client, head } = this.#world;
+    const { last, wanted } = this.#decisions;
+    const expectation = `version ${wanted.version} serves as ${REASONS[last]}, because the last decision was: ${last}`;
+    await this.waitForStatus('G5', expectation, async (status) => {
+      // A rollback to what git has after a revert keeps nothing out.
+      const isInGit = last.includes('rollback') && head.release.version === wanted.version && isTrue(status, 'Ready');
+      const isReported = isInGit || findCondition(status, 'Ready')?.reason === REASONS[last];
+      return isReported && (last === 'git' || isIdle(status)) && (await client.readVersion()) === wanted.version;
+    });
+    await this.expectService(wanted);
+  }
+
+  /** Requires whichever of `expectReady` and `expectWanted` the operator's last decision calls for. */
+  expectCurrent(): Promise<void> {
+    return this.#decisions.last === 'git' && !this.#world.head.release.isFrozen
+      ? this.expectReady()
+      : this.expectWanted();
+  }
+
+  async expectSeen(commit: string): Promise<void> {
+    await this.waitForStatus('G6', `the status is that of ${commit.slice(0, 7)}`, (status) =>
+      status.conditions.some(({ revision }) => revision === commit),
+    );
+  }
+
+  /** Requires that the status, the command's exit code and a new alert all say that the rollback has failed. */
+  async expectFailedRollback(exitCode: number, earlierAlerts: number): Promise<void> {
+    await this.waitForStatus('G6', 'the status says that the rollback has failed', (status) => {
+      const ready = findCondition(status, 'Ready');
+      return ready?.status === 'False' && ready.reason === 'RollbackFailed';
+    });
+    if (exitCode === 0) throw new Violation('G6', 'the command exited with 0, although the rollback has failed');
+    await this.#expectAlert('the failed rollback', ({ reason }) => reason === 'RollbackFailed', earlierAlerts);
+  }
+
+  /** Waits for the outcome of a revert. If the old migration tool refuses it, the status must name the way out. */
+  async isRefusedByOldTool(): Promise<boolean> {
+    const { commit } = this.#world.head;
+    const status = await this.waitForStatus('G5', 'the revert ends', (now) => {
+      const ready = findCondition(now, 'Ready');
+      return ready?.revision === commit && (ready.status === 'True' || ready.reason === 'OneShotFailed');
+    });
+    if (isTrue(status, 'Ready')) return false;
+    const { message } = findCondition(status, 'Ready')!;
+    if (!message.includes('windlass rollback')) throw new Violation('G5', `the failed revert has no cure: ${message}`);
+    return true;
   }
 
   /** Requires that this release takes an order through the proxy, has all earlier ones, and runs its worker. */
@@ -103,7 +169,7 @@ export class ShopJudge {
       return true;
     }
     if (defect !== 'invalid file' && defect !== 'failing build') {
-      if (release.rollsBack) await this.expectRollback();
+      if (release.rollsBack) await this.#expectAutomaticRollback(commit);
       else if (keepsOldApp(release)) await this.#expectStall(release);
       else return false;
     }
@@ -111,14 +177,6 @@ export class ShopJudge {
     if (keepsOldApp(release) && (await this.identifyApp()) !== oldApp)
       throw new Violation('G5', 'the old app was stopped or replaced, although it should have kept serving');
     return true;
-  }
-
-  expectRollback(): Promise<StackStatus> {
-    return this.waitForStatus(
-      'G5',
-      'the stack is rolled back and healthy',
-      (status) => isRolledBack(status) && isIdle(status) && isTrue(status, 'Healthy'),
-    );
   }
 
   /** Returns a text that changes whenever the app is restarted or replaced. */
@@ -134,6 +192,24 @@ export class ShopJudge {
     const log = database ? await this.#world.engine.readLog(database) : '';
     const { size } = new Set(log.match(new RegExp(`${getAttemptMark(release)}\\w+`, 'g')));
     if (size > ATTEMPTS) throw new Violation('G5', `the ${release.defect} got ${size} attempts, not ${ATTEMPTS}`);
+  }
+
+  async #expectAutomaticRollback(commit: string): Promise<void> {
+    await this.waitForStatus(
+      'G5',
+      'the stack is rolled back and healthy',
+      (status) => isRolledBack(status) && isIdle(status) && isTrue(status, 'Healthy'),
+    );
+    await this.#expectAlert(
+      'the rollback, with the failed commit and its author',
+      (alert) => alert.reason === 'RolledBack' && alert.commit?.id === commit && alert.commit.author.includes('Anna'),
+    );
+  }
+
+  async #expectAlert(subject: string, test: (alert: Alert) => boolean, skipped = 0): Promise<void> {
+    await waitFor('G6', `an alert tells of ${subject}`, async () =>
+      this.#world.alerts.received.slice(skipped).some(test),
+    );
   }
 
   /** The gate's backup may restart the old app, but nothing may replace it. */

@@ -1,4 +1,5 @@
 // What a commit of the shop can differ in, and the files that it then has.
+import { stringify } from 'yaml';
 import { getMigrationPath, renderShop, type ShopCompose } from '../../shop/shop.ts';
 
 export type Defect =
@@ -14,7 +15,11 @@ export type Defect =
 export interface Release {
   readonly version: number;
   readonly schema: number;
+  /** Whether each deploy builds the app. Otherwise the commit names a finished image. */
+  readonly isBuilt: boolean;
   readonly migration: 'one-shot' | 'hook';
+  /** Whether the one-shot refuses a database with migrations that it does not know, as Alembic does. */
+  readonly hasStrictTool: boolean;
   readonly isStartFirst: boolean;
   readonly rollsBack: boolean;
   /** Whether a backup turns the app's maintenance mode on and off. */
@@ -30,21 +35,46 @@ export interface Release {
   readonly format: number;
   /** The proxy's `client_max_body_size`. */
   readonly uploadLimit: number;
+  /** The app converts the uploads to this format, and refuses to start on a newer one. */
+  readonly uploadFormat: number;
+  /** Whether a `deny` window is in force around the clock. */
+  readonly isFrozen: boolean;
+  /** Whether a job is due each minute. */
+  readonly hasFrequentJob: boolean;
   readonly defect: Defect | null;
 }
 
 export const ATTEMPTS = 2;
 /** The backup's hook fails while this file exists in the app's container. */
 export const BACKUP_OBSTACLE = '/tmp/disk-is-full';
+/** A backup does not get past its first hook while this file exists in the proxy's container. */
+export const SLOW_BACKUP = '/tmp/slow-backup';
+/** Each backup writes `begin` and `end` to this file in the proxy's container. */
+export const BACKUP_LOG = '/tmp/backups';
+/** The job `export` runs until this file exists in its container. */
+export const END_OF_JOB = '/tmp/exported';
+/** The frequent job writes a line to this file in the proxy's container. */
+export const JOB_LOG = '/tmp/reminders';
+
+export const refusesNewerSchema = ({ hasStrictTool, migration }: Release): boolean =>
+  hasStrictTool && migration === 'one-shot';
 
 const DATA = '/var/lib/postgresql/data';
-const BACKUP_HOOKS = {
-  pre_backup: [
-    { exec: { service: 'app', command: 'touch /tmp/maintenance' } },
-    { exec: { service: 'app', command: `test ! -e ${BACKUP_OBSTACLE}` } },
-  ],
-  post_backup: [{ exec: { service: 'app', command: 'rm -f /tmp/maintenance' }, always: true }],
-};
+const FREEZE = { deny: '0 * * * *', duration: '2h' };
+const REFUSAL = `[ "$(sql -c 'select count(*) from migrations')" -le "$(count_migrations)" ] || { echo 'unknown revision'; exit 1; }\n`;
+
+const execIn = (service: string, script: string) => ({ exec: { service, command: ['sh', '-c', script] } });
+const toJob = (fields: object): string => stringify({ apiVersion: 'windlass/v1', kind: 'Job', ...fields });
+
+function renderBackupHooks({ hasBackupHooks }: Release): object {
+  const dump = execIn('proxy', `echo begin >>${BACKUP_LOG}; while [ -e ${SLOW_BACKUP} ]; do sleep 1; done`);
+  const pre = [execIn('app', 'touch /tmp/maintenance'), execIn('app', `test ! -e ${BACKUP_OBSTACLE}`)];
+  const post = [execIn('proxy', `echo end >>${BACKUP_LOG}`), execIn('app', 'rm -f /tmp/maintenance')];
+  return {
+    pre_backup: [{ ...dump, timeout: '1h' }, ...(hasBackupHooks ? pre : [])],
+    post_backup: post.slice(0, hasBackupHooks ? 2 : 1).map((action) => ({ ...action, always: true })),
+  };
+}
 
 /** A failing migration or a crashing app asks for this column and a suffix per attempt, and the database logs that. */
 export const getAttemptMark = ({ version }: Release): string => `attempt_${version}_`;
@@ -57,11 +87,25 @@ export function renderRelease(name: string, release: Release): Record<string, st
     safeUpdates: release.safeUpdates,
     ...(release.declaresDatabase && { databases: { [release.database]: 'postgres' } }),
     ...(release.rollsBack && { onFailure: 'rollback' }),
-    ...(release.hasBackupHooks && { hooks: BACKUP_HOOKS }),
+    ...(release.isFrozen && { windows: [FREEZE] }),
+    hooks: renderBackupHooks(release),
   };
   const files = renderShop(name, { version, schema, migration, settings, edit: (file) => editCompose(file, release) });
   const limit = `${defect === 'proxy typo' ? 'client_max_size' : 'client_max_body_size'} ${release.uploadLimit}m;`;
   files['nginx.conf'] = files['nginx.conf']!.replace('listen 80;', `$& ${limit}`);
+  const format = `[ "$(cat /uploads/.format || echo 1)" -le ${release.uploadFormat} ] || exit 1`;
+  const convert = `echo ${release.uploadFormat} >/uploads/.next && mv /uploads/.next /uploads/.format`;
+  files['app/bin/serve'] = `${format}\n${convert}\n${files['app/bin/serve']}`;
+  if (refusesNewerSchema(release)) files['app/bin/migrate'] += REFUSAL;
+  const script = `until [ -e ${END_OF_JOB} ]; do sleep 1; done`;
+  files['export.job.yaml'] = toJob({ service: 'app', manual: true, timeout: '1h', script });
+  if (release.hasFrequentJob)
+    files['remind.job.yaml'] = toJob({
+      service: 'proxy',
+      context: 'exec',
+      schedule: '* * * * *',
+      command: ['sh', '-c', `date >>${JOB_LOG}`],
+    });
   const mark = getAttemptMark(release);
   if (defect === 'failing migration')
     files[getMigrationPath(schema)] = `select 'select ${mark}' || txid_current() \\gexec\n`;

@@ -1,13 +1,28 @@
 // What the shop's steps share: the model that decides which may come next, and the ordinary commits.
 import type { Choices } from '../model/choices.ts';
+import type { Decisions } from './decisions.ts';
 import type { ShopJudge } from './judge.ts';
-import type { Release } from './release.ts';
+import { type Release, refusesNewerSchema } from './release.ts';
 import type { ShopWorld } from './world.ts';
 
 export interface Model {
-  /** In both `contained` and `down` the newest commit is broken, but in the first the old version serves. */
-  phase: 'ready' | 'contained' | 'down';
+  /**
+   * In both `contained` and `down` the newest commit is broken, but in the first the old version serves. In `diverted`,
+   * a freeze, a rollback or a restore keeps the newest commit out.
+   */
+  phase: 'ready' | 'contained' | 'down' | 'diverted';
   incidents: number;
+  readonly decisions: Decisions;
+  archive: Archive | null;
+}
+
+export interface Archive {
+  readonly id: string;
+  readonly release: Release;
+  /** The orders that were acknowledged before the backup. */
+  readonly orders: readonly number[];
+  /** The last order before the end of the backup. One that arrived during the backup may be in the archive or not. */
+  readonly lastOrder: number;
 }
 
 export interface Scene {
@@ -20,11 +35,19 @@ export interface Scene {
 export interface Step {
   readonly name: string;
   readonly weight: number;
-  isPossible(model: Model): boolean;
+  /** Whether the step leads back to git's version. Only such steps may make a history longer than planned. */
+  readonly isCure?: boolean;
+  isPossible(model: Model, world: ShopWorld): boolean;
   run(scene: Scene, choices: Choices): Promise<void>;
 }
 
 export const isReady = ({ phase }: Model): boolean => phase === 'ready';
+export const isDiverted = ({ phase }: Model): boolean => phase === 'diverted';
+export const isServing = (model: Model): boolean => isReady(model) || isDiverted(model);
+
+/** Whether the newest commit has no defect, and its migration tool accepts the database. */
+export const isDeployable = (world: ShopWorld): boolean =>
+  !world.head.release.defect && !(refusesNewerSchema(world.head.release) && world.hasDroppedMigration());
 
 const release = (world: ShopWorld) => ({ version: world.findHighest('version') + 1 });
 const migrate = (world: ShopWorld) => ({ ...release(world), schema: world.findHighest('schema') + 1 });
@@ -46,8 +69,11 @@ export const CHANGES = {
 
 export type Change = keyof typeof CHANGES;
 
-export function push({ world }: Scene, change: Change, defect: Release['defect'] = null): Promise<void> {
-  return world.commit({ ...world.head.release, ...CHANGES[change](world), defect }, change);
+export function push({ world }: Scene, change: Change, more: Partial<Release> = {}): Promise<void> {
+  const { release: head } = world.head;
+  // After a revert, a team with such a tool has to bring the migrations back with its next commit.
+  const schema = head.hasStrictTool ? world.findHighest('schema') : head.schema;
+  return world.commit({ ...head, schema, ...CHANGES[change](world), defect: null, ...more }, change);
 }
 
 export function pushAny(scene: Scene, choices: Choices): Promise<void> {

@@ -5,29 +5,39 @@ import type { Choices } from '../model/choices.ts';
 import { run } from '../system/run.ts';
 import { COMMIT_STEPS } from './commits.ts';
 import { DATA_STEPS } from './data.ts';
+import { Decisions } from './decisions.ts';
 import { INCIDENT_STEPS } from './incidents.ts';
 import { ShopJudge } from './judge.ts';
 import type { Release } from './release.ts';
-import { isReady, type Scene, type Step } from './step.ts';
+import { REMEDY_STEPS } from './remedies.ts';
+import { SLOW_STEPS } from './slow-work.ts';
+import { isReady, type Model, type Scene, type Step } from './step.ts';
 import { ShopWorld } from './world.ts';
 
-const LENGTH = 5;
+const LENGTH = 3;
+/** An incident that is still open may take this many more steps of any kind. After that, only cures follow. */
+const OVERTIME = 2;
 /** Shorter than the conversion of the database's files, so that an order arrives during it. */
 const PAUSE_MS = 1000;
 
 const drawRelease = (choices: Choices): Release => ({
   version: 1,
   schema: 1,
-  migration: choices.chance(0.6) ? 'hook' : 'one-shot',
+  migration: choices.chance(0.5) ? 'hook' : 'one-shot',
+  hasStrictTool: choices.chance(0.6),
   isStartFirst: choices.chance(0.5),
   rollsBack: choices.chance(0.35),
   hasBackupHooks: false,
   declaresDatabase: choices.chance(0.5),
-  safeUpdates: choices.pick([false, false, true, 'when-possible']),
+  safeUpdates: choices.pick([false, false, false, false, true, 'when-possible']),
   database: 'db',
   connections: 20,
   format: 1,
   uploadLimit: 1,
+  isBuilt: choices.chance(0.25),
+  uploadFormat: 1,
+  isFrozen: false,
+  hasFrequentJob: choices.chance(0.5),
   defect: null,
 });
 
@@ -42,10 +52,11 @@ async function startWithCompose({ world, judge }: Scene): Promise<void> {
 export const SHOP_VARIANT: Variant<Step> = {
   salt: 'shop',
   minLength: LENGTH,
-  steps: [...COMMIT_STEPS, ...INCIDENT_STEPS, ...DATA_STEPS],
+  steps: [...COMMIT_STEPS, ...INCIDENT_STEPS, ...DATA_STEPS, ...REMEDY_STEPS, ...SLOW_STEPS],
   createRun(seed, note) {
     const world = new ShopWorld();
-    const scene: Scene = { model: { phase: 'ready', incidents: 0 }, world, judge: new ShopJudge(world), note };
+    const model: Model = { phase: 'ready', incidents: 0, decisions: new Decisions(), archive: null };
+    const scene: Scene = { model, world, judge: new ShopJudge(world, model.decisions), note };
     const isTakeover = seed % 2 === 0;
     const whileWriting = (work: Promise<void>): Promise<void> => {
       world.client.start(PAUSE_MS);
@@ -57,6 +68,9 @@ export const SHOP_VARIANT: Variant<Step> = {
       async start(choices) {
         const release = drawRelease(choices);
         note(`migrations in a ${release.migration}`);
+        if (release.isBuilt) note('built in each deploy');
+        if (release.hasStrictTool) note('strict migration tool');
+        if (release.hasFrequentJob) note('frequent job');
         if (release.isStartFirst) note('start-first');
         if (release.rollsBack) note('onFailure: rollback');
         if (release.declaresDatabase) note('databases');
@@ -66,7 +80,9 @@ export const SHOP_VARIANT: Variant<Step> = {
         world.windlass.start();
         await whileWriting(scene.judge.expectReady());
       },
-      allows: (step, done) => (done < LENGTH || !isReady(scene.model)) && step.isPossible(scene.model),
+      allows: (step, done) =>
+        (done < LENGTH || (!isReady(model) && (done < LENGTH + OVERTIME || step.isCure === true))) &&
+        step.isPossible(model, world),
       perform: (step, choices) => whileWriting(step.run(scene, choices)),
     };
   },

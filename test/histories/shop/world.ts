@@ -4,10 +4,14 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ShopClient } from '../../shop/client.ts';
+import { ensureShopImage } from '../../shop/image.ts';
 import { Shop } from '../../shop/shop.ts';
-import { type Container, Engine, getService } from '../system/engine.ts';
+import { type Container, Engine, getService, isRunning } from '../system/engine.ts';
 import { Repository } from '../system/repository.ts';
+import { run } from '../system/run.ts';
 import { type StackStatus, Windlass } from '../system/windlass.ts';
+import { AlertReceiver } from './alerts.ts';
+import { AppImages } from './images.ts';
 import { type Release, renderRelease } from './release.ts';
 
 export interface Version {
@@ -23,7 +27,9 @@ export class ShopWorld {
   readonly repository = new Repository(join(this.folder, 'fleet'), this.stack);
   readonly windlass = new Windlass(this.folder);
   readonly engine = new Engine();
+  readonly alerts = new AlertReceiver();
   readonly versions: Version[] = [];
+  readonly #images = new AppImages(this.stack, this.folder);
   #shop: Shop | undefined;
 
   get head(): Version {
@@ -36,6 +42,7 @@ export class ShopWorld {
 
   async create(release: Release): Promise<void> {
     const { repository, folder, overlay } = this;
+    await ensureShopImage();
     await repository.create(join(folder, 'anna'));
     await repository.git('commit', '-q', '--allow-empty', '-m', 'Start');
     const anchor = await this.windlass.runIn(
@@ -49,16 +56,24 @@ export class ShopWorld {
     await repository.cloneTo(overlay, this.head.commit);
     this.#shop = await Shop.create(overlay, this.stack);
     const sources = [{ url: repository.path, ref: 'main' }];
-    this.windlass.configure({ sources, overlay, archives: { directory: join(folder, 'archives') } }, anchor);
+    const notify = [{ url: await this.alerts.listen() }];
+    this.windlass.configure({ sources, overlay, notify, archives: { directory: join(folder, 'archives') } }, anchor);
   }
 
   async commit(release: Release, message: string): Promise<void> {
-    this.versions.push({ commit: await this.repository.commit(renderRelease(this.stack, release), message), release });
+    const rendered = renderRelease(this.stack, release);
+    const files = release.isBuilt ? rendered : await this.#images.replaceBuilds(rendered);
+    this.versions.push({ commit: await this.repository.commit(files, message), release });
   }
 
   /** Returns the highest number that any commit has had. A revert takes no migration out of the database. */
   findHighest(key: 'version' | 'schema'): number {
     return Math.max(...this.versions.map(({ release }) => release[key]));
+  }
+
+  /** Whether the newest commit lacks a migration that an earlier one had. */
+  hasDroppedMigration(): boolean {
+    return this.head.release.schema < this.findHighest('schema');
   }
 
   listContainers(): Promise<Container[]> {
@@ -69,14 +84,28 @@ export class ShopWorld {
     return (await this.listContainers()).find((container) => getService(container) === service);
   }
 
+  /** Returns the container of a job, if that runs. */
+  async findJob(name: string): Promise<Container | undefined> {
+    const containers: Container[] = await this.engine.get('/containers/json');
+    return containers.filter(isRunning).find(({ Names }) => new RegExp(`${this.stack}.*${name}`).test(Names.join()));
+  }
+
+  /** Runs a line of shell in a container, or in that of a service, and returns its output. */
+  async runIn(target: string | Container, script: string): Promise<string> {
+    const { Id } = typeof target === 'string' ? (await this.findContainer(target))! : target;
+    return run(['docker', 'exec', Id, 'sh', '-c', script], this.folder);
+  }
+
   readStatus(): Promise<StackStatus | null> {
     return this.windlass.readStatus(this.stack);
   }
 
   async close(): Promise<void> {
     await this.windlass.kill();
+    this.alerts.close();
     await this.#shop?.client.stop();
     await this.engine.removeAll(this.stack);
+    await this.#images.remove();
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }
 }

@@ -1,0 +1,123 @@
+// The steps in which something arrives while a backup or a job runs. Neither ever ends unless the step ends it.
+import { Violation } from '../judges/violation.ts';
+import type { Choices } from '../model/choices.ts';
+import { requireSuccess, runCommand } from '../steps/step.ts';
+import { findCondition } from '../system/windlass.ts';
+import { disturb, expectHeal, MAX_INCIDENTS } from './incidents.ts';
+import { BACKUP_LOG, BACKUP_OBSTACLE, END_OF_JOB, JOB_LOG, SLOW_BACKUP } from './release.ts';
+import { canRollBack, prepareRollback, rollBack } from './remedies.ts';
+import { isReady, isServing, push, type Scene, type Step } from './step.ts';
+
+type Arrival = 'crash' | 'rollback' | 'release' | 'restart' | 'fix' | 'cancel';
+
+function drawArrival({ model, note }: Scene, choices: Choices, others: readonly Arrival[]): Arrival {
+  const options: Arrival[] = [...others];
+  if (isServing(model) && model.incidents < MAX_INCIDENTS) options.push('crash');
+  if (canRollBack(model)) options.push('rollback');
+  if (isReady(model)) options.push('release');
+  const arrival = choices.pick(options);
+  note(`meets a ${arrival}`);
+  return arrival;
+}
+
+/** Calls a route whose work goes on if the client disconnects. The steps judge that work by its traces. */
+const startWork = ({ world }: Scene, route: string): void =>
+  void world.windlass.call('POST', `stacks/${world.stack}/${route}`).catch(() => {});
+
+const readLines = async ({ world }: Scene, file: string): Promise<string[]> =>
+  (await world.runIn('proxy', `touch ${file}; cat ${file}`)).split('\n').filter(Boolean);
+
+async function crash(scene: Scene, choices: Choices): Promise<void> {
+  await disturb(scene, choices.pick(['kill', 'remove']), [choices.pick(['app', 'worker'])]);
+  await expectHeal(scene);
+}
+
+/** Requires that an ordinary commit waits, and that the status says for what and since when. */
+async function pushAndExpectWait(scene: Scene, subject: RegExp): Promise<void> {
+  const { model, world, judge } = scene;
+  await push(scene, 'release');
+  await judge.waitForStatus('G6', `the status says since when the release waits for ${subject}`, (status) => {
+    const ready = findCondition(status, 'Ready');
+    return ready?.revision === world.head.commit && subject.test(ready.message) && /since \d/.test(ready.message);
+  });
+  await judge.expectService(model.decisions.wanted);
+}
+
+const cancel = async ({ world }: Scene): Promise<void> =>
+  requireSuccess(await runCommand(world, 'stack', 'cancel', world.stack));
+
+async function countArchives({ world }: Scene): Promise<number> {
+  const archives: unknown = await world.windlass.call('GET', `backups?stack=${world.stack}`);
+  if (!Array.isArray(archives)) throw new Violation('G7', `the archives are not listed: ${JSON.stringify(archives)}`);
+  return archives.length;
+}
+
+async function meetBackup(scene: Scene, choices: Choices): Promise<void> {
+  const { model, world, judge } = scene;
+  const arrival = drawArrival(scene, choices, isServing(model) ? ['restart', 'cancel'] : ['fix']);
+  if (arrival === 'rollback') await prepareRollback(scene, choices);
+  if (isServing(model)) await world.runIn('app', `rm -f ${BACKUP_OBSTACLE}`);
+  await world.runIn('proxy', `rm -f ${BACKUP_LOG}; touch ${SLOW_BACKUP}`);
+  const expectLog = (expectation: string, test: (lines: string[]) => boolean): Promise<unknown> =>
+    judge.waitForStatus('G4', expectation, async () => test(await readLines(scene, BACKUP_LOG)));
+  startWork(scene, 'backups');
+  await expectLog('the backup begins', (lines) => lines.length > 0);
+
+  if (arrival === 'crash') await crash(scene, choices);
+  else if (arrival === 'release') await pushAndExpectWait(scene, /backup/);
+  else if (arrival === 'rollback') await rollBack(scene, choices.chance(0.5));
+  else if (arrival === 'restart') requireSuccess(await runCommand(world, 'stack', 'restart', world.stack, 'worker'));
+  else if (arrival === 'cancel') await cancel(scene);
+  else {
+    await world.commit({ ...world.head.release, defect: null }, 'fix');
+    await judge.expectReady();
+    model.phase = 'ready';
+  }
+
+  if (arrival !== 'crash' && arrival !== 'release')
+    await expectLog('the cancelled backup runs its `always` action', (lines) => lines[1] === 'end');
+  else if ((await readLines(scene, BACKUP_LOG)).length > 1)
+    throw new Violation('G7', `the ${arrival} has ended the backup`);
+  const archives = await countArchives(scene);
+  await world.runIn('proxy', `rm ${SLOW_BACKUP}`);
+  if (arrival !== 'cancel')
+    await judge.waitForStatus('G7', 'the backup is completed', async () => (await countArchives(scene)) > archives);
+  await expectLog('the backup ends', (lines) => lines.at(-1) === 'end');
+  await judge.expectCurrent();
+}
+
+async function meetJob(scene: Scene, choices: Choices): Promise<void> {
+  const { world, judge } = scene;
+  const arrival = drawArrival(scene, choices, ['cancel']);
+  if (arrival === 'rollback') await prepareRollback(scene, choices);
+  startWork(scene, 'jobs/export/run');
+  await judge.waitForStatus('G5', 'the job begins', async () => (await world.findJob('export')) !== undefined);
+
+  if (arrival === 'crash') await crash(scene, choices);
+  else if (arrival === 'rollback') await rollBack(scene, choices.chance(0.5));
+  else if (arrival === 'release') await pushAndExpectWait(scene, /job export/);
+  if (arrival === 'release' && world.head.release.hasFrequentJob) {
+    const { length } = await readLines(scene, JOB_LOG);
+    const hasRun = async (): Promise<boolean> => (await readLines(scene, JOB_LOG)).length > length;
+    await judge.waitForStatus('G5', 'the frequent job runs beside the long one', hasRun);
+  }
+
+  const job = await world.findJob('export');
+  if (!job) throw new Violation('G5', `the ${arrival} has ended the job`);
+  if (arrival === 'cancel') await cancel(scene);
+  else await world.runIn(job, `touch ${END_OF_JOB}`);
+  await judge.waitForStatus('G5', 'the job ends', async () => (await world.findJob('export')) === undefined);
+  await judge.expectCurrent();
+}
+
+export const SLOW_STEPS: readonly Step[] = [
+  {
+    name: 'slow backup',
+    weight: 16,
+    // The backup's hook runs in the proxy, which these defects leave alone.
+    isPossible: (model, { head }) =>
+      isServing(model) || (model.phase === 'down' && /^crashing/.test(head.release.defect ?? '')),
+    run: meetBackup,
+  },
+  { name: 'slow job', weight: 9, isPossible: isServing, run: meetJob },
+];
