@@ -22,9 +22,8 @@ import { findVolumeNode } from './swarm/restore-context.ts';
 
 /** Works on the staged data. A failure is reported, but does not keep the data from coming back. */
 export async function advanceRestoredLogs(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { ctx, plan, record } = journal;
-  // A handover continues the log where the stopped server has left it.
-  if (record.isHandover) return;
+  const { ctx, plan } = journal;
+  if (continuesLog(journal)) return;
   const snapshot = await ctx.reader.read(plan.commit);
   const stack = snapshot.fleet.stacks.get(plan.target);
   const servers = stack ? listDatabases(stack).filter(({ kind }) => kind === 'postgres') : [];
@@ -58,6 +57,16 @@ export async function advanceRestoredLogs(journal: RestoreJournal, signal: Abort
     await removeLogTool(journal, signal);
     reportLog(journal, service, outcome);
   }
+}
+
+/** A move that has stopped the server and archived its files continues the log where that server has left it. */
+function continuesLog({ ctx, plan }: RestoreJournal): boolean {
+  const { clones, intents } = ctx.deps.state.request;
+  return clones.list().some(({ id, endedAtMs, archive, returnRestore }) => {
+    const work = endedAtMs === 0 ? intents.get(id) : null;
+    const isColdMove = work?.operation === 'move' && work.plan.archive === null;
+    return isColdMove && (plan.archive === archive || plan.archive === returnRestore?.archive);
+  });
 }
 
 export function reportLog(journal: RestoreJournal, service: string, outcome: LogOutcome | null): void {
