@@ -8,6 +8,7 @@ import { App } from '../../src/app/app.ts';
 import { checkBackups } from '../../src/app/system/doctor/backup-check.ts';
 import type { Checkout } from '../../src/core/init/checkout.ts';
 import { getBackupSettings } from '../../src/operations/archive/backup-settings.ts';
+import { recordCurrentNeeds } from '../../src/operations/protection/record-needs.ts';
 import type { Installation } from '../../src/ports/installation.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
@@ -107,6 +108,8 @@ it('covers the data, leaves out the rest, and then changes nothing', async () =>
   expect(await protect()).toMatchObject({ changes: [], actions: first.actions });
   const [coverage] = await world.sim.run(openApp().backups.coverage({}, call));
   expect(new Set(coverage?.mounts.map(({ status }) => status))).toEqual(new Set(['captured', 'excluded']));
+  // The controller has been reloaded, and knows the new roots.
+  await recordCurrentNeeds(world.ctx.withHostRoots(readRoots()));
   expect(await checkBackups(world.ctx)).toMatchObject([{ says: expect.stringContaining('first scheduled backup') }]);
 });
 
@@ -240,6 +243,12 @@ describe('a shared folder', () => {
     await mount('shop', 'uploads');
     await mount('cdn', 'uploads', 'ro');
     expect(await protect(openApp(), ['cdn'])).toMatchObject({ changes: [], actions: { uploads: 'uncovered' } });
+  });
+
+  it('is left out by a selected reader if its writer excludes it', async () => {
+    await mount('shop', 'uploads', 'rw', `backup: { volumes: { exclude: [${host}/uploads] } }`);
+    await mount('cdn', 'uploads', 'ro');
+    expect(await protect(openApp(), ['cdn'])).toMatchObject({ changes: [], actions: { uploads: 'leave-out' } });
   });
 
   it('stays in the backups of a reader that already lists it', async () => {

@@ -57,7 +57,7 @@ export async function reportStack(
     ) {
       if (owner.isBackedUp)
         return { ...row, action: 'leave-out', owner: owner.stack, reason: `in the backups of ${owner.stack}` };
-      if (owner.isExamined)
+      if (!owner.isUndecided)
         return { ...row, action: 'leave-out', reason: `${owner.stack} writes it, and has no backup of it` };
       return {
         ...row,

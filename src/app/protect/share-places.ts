@@ -42,7 +42,8 @@ export function sharePlaces(surveyed: readonly FileSurvey[], bystanders: readonl
     const owner = owners.get(claim);
     if (owner) {
       const isBackedUp = owner.holds(findPathWithin(owner.address, place.address) ?? '');
-      return { ...place, owner: { stack: owner.stack, isBackedUp, isExamined: !bystanders.includes(owner) } };
+      if (!isBackedUp && place.isExpendable) return place;
+      return { ...place, owner: { stack: owner.stack, isBackedUp, isUndecided: owner.isUndecided === true } };
     }
     const foreign = innerOwners.flatMap((inner): readonly Part[] => {
       const path = inner.file === claim.file ? null : findPathWithin(place.address, inner.address);

@@ -10,6 +10,8 @@ export interface Claim {
   readonly isWritable: boolean;
   /** It is a part of the host, or holds the folders of several stacks, so writing to it does not make the data its own. */
   readonly isGeneral: boolean;
+  /** The stack is not examined in this run, and its settings do not exclude the place. */
+  readonly isUndecided?: boolean;
   /** Among equals, the highest wins. */
   readonly preference: number;
   /** Whether the stack would back up this path inside the place, if it were alone. */

@@ -39,8 +39,8 @@ export interface Place {
   readonly parts: readonly Part[];
   /** The paths inside it that the settings already exclude. */
   readonly excludedPaths: readonly string[];
-  /** Set if it belongs to another stack. `isExamined` is false if the settings of that stack stay as they are. */
-  readonly owner?: { readonly stack: string; readonly isBackedUp: boolean; readonly isExamined: boolean };
+  /** Set if it belongs to another stack. `isUndecided` means that `protect` has yet to be run for that stack. */
+  readonly owner?: { readonly stack: string; readonly isBackedUp: boolean; readonly isUndecided: boolean };
   /** Whether the stack's settings already ask for it. */
   readonly isListed: boolean;
   /** Whether it is a host path that `archives.hostRoots` does not allow yet. */
