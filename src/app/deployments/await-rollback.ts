@@ -1,5 +1,6 @@
 // Waits until the controller has carried out a rollback, so that the command can report how it ended.
 
+import { Fault } from '../../core/fault.ts';
 import { findCondition } from '../../core/status/condition.ts';
 import { formatAge, shortenRevision } from '../../core/status/format-condition.ts';
 import { isFailure } from '../../core/status/status-events.ts';
@@ -18,8 +19,8 @@ const MAX_SEARCHED_RUNS = 20;
 const STATUS_DELAY_MS = 5_000;
 
 export interface AwaitRollbackInput extends StackInput {
-  /** The full ID of the target commit. */
-  readonly to: string;
+  /** The full ID of the target commit. By default, that of the stack's present rollback. */
+  readonly to?: string | undefined;
   readonly timeoutMs: number;
 }
 
@@ -32,14 +33,17 @@ export type RollbackEnd =
 
 export async function awaitRollback(
   ctx: OperationContext,
-  { stack, to, timeoutMs }: AwaitRollbackInput,
+  { stack, to: target, timeoutMs }: AwaitRollbackInput,
   { stop, note }: Call,
 ): Promise<RollbackEnd> {
   const { deps } = ctx;
   await requireStack(ctx, stack);
   if (!findController(ctx)) return { outcome: 'queued' };
   // The record of a rollback that only changes images is gone as soon as it has succeeded.
-  const askedAtMs = readRollback(deps, stack)?.request?.atMs ?? 0;
+  const rollback = readRollback(deps, stack);
+  const askedAtMs = rollback?.request?.atMs ?? 0;
+  const to = target ?? rollback?.instead;
+  if (to === undefined) throw new Fault('NOT_FOUND', `stack ${stack} has no rollback to wait for`);
   const deadlineMs = deps.clock.nowMs() + timeoutMs;
   const listNewSteps = followSteps(deps, [stack]);
   const subject = `the rollback to ${shortenRevision(to)}`;

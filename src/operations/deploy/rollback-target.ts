@@ -56,7 +56,9 @@ export async function findRollbackTarget(
   const problem = state.stack.previous.get(stack)
     ? 'has no earlier version left to return to'
     : 'was deployed only once';
-  throw new Fault('NOT_FOUND', `stack ${stack} ${problem}; choose a commit with --to`);
+  throw new Fault('NOT_FOUND', `stack ${stack} ${problem}; choose a commit with --to`, {
+    data: { cure: `push a fix, or take a commit from \`windlass history ${stack}\` or from git` },
+  });
 }
 
 /**

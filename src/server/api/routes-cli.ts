@@ -129,7 +129,10 @@ export const CLI_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/cli/stacks/{id}/rollback',
     summary: 'Wait until the rollback that was just requested has ended',
-    query: { to: required(text('The full ID of the target commit.', 64)), timeoutMs },
+    query: {
+      to: text("The full ID of the target commit. By default, that of the stack's present rollback.", 64),
+      timeoutMs,
+    },
     ...PROGRESS,
     handle: ({ app, stack, query, call }) => app.deployments.awaitRollback({ stack, ...query }, call),
   }),

@@ -81,8 +81,11 @@ async function createFleet() {
   };
   const vault = restart();
   await vault.put('a', 'fleet', VAULT_SECRET);
-  fleet.commit(declareShop('hello'));
-  expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
+  // A rollback needs an earlier version.
+  for (const greeting of ['welcome', 'hello']) {
+    fleet.commit(declareShop(greeting));
+    expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
+  }
   const generated = (await vault.list()).find(({ scope }) => scope === 'stack/shop')!;
   const secrets = [VAULT_SECRET, ENV_SECRET, (await vault.find(generated.key, [generated.scope]))!];
   const lines = secrets.flatMap(listForms).map((text) => ({ stream: 'stdout' as const, text: `value ${text}` }));
