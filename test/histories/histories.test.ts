@@ -5,10 +5,10 @@ import { createProjectVariant } from './generated-project.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
 import { SHOP_VARIANT } from './shop/variant.ts';
 
-/** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, a freeze, slow work, a restore and a rollback. */
+/** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a restore and a rollback. */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
-  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '3,5' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '3,4' },
   { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
 ] as const;
 

@@ -27,9 +27,18 @@ const startWork = ({ world }: Scene, route: string): void =>
 const readLines = async ({ world }: Scene, file: string): Promise<string[]> =>
   (await world.runIn('proxy', `touch ${file}; cat ${file}`)).split('\n').filter(Boolean);
 
-async function crash(scene: Scene, choices: Choices): Promise<void> {
-  await disturb(scene, choices.pick(['kill', 'remove']), [choices.pick(['app', 'worker'])]);
-  await expectHeal(scene);
+/** Takes a server away, and returns its name if the heal has to wait for the end of a running hook. */
+async function crash(scene: Scene, choices: Choices, { isInHook = false } = {}): Promise<string | null> {
+  const action = choices.pick(['kill', 'remove']);
+  const service = choices.pick(['app', 'worker']);
+  await disturb(scene, action, [service]);
+  if (action === 'remove' || !isInHook) return expectHeal(scene).then(() => null);
+  // Docker does not say who has stopped a container, so it may have been the hook, in order to copy its data.
+  await scene.judge.waitForStatus('G6', `the stopped ${service} is reported`, (status) => {
+    const healthy = findCondition(status, 'Healthy');
+    return healthy?.status === 'False' && healthy.message.includes(service);
+  });
+  return service;
 }
 
 /** Requires that an ordinary commit waits, and that the status says for what and since when. */
@@ -63,7 +72,8 @@ async function meetBackup(scene: Scene, choices: Choices): Promise<void> {
   startWork(scene, 'backups');
   await expectLog('the backup begins', (lines) => lines.length > 0);
 
-  if (arrival === 'crash') await crash(scene, choices);
+  let stopped: string | null = null;
+  if (arrival === 'crash') stopped = await crash(scene, choices, { isInHook: true });
   else if (arrival === 'release') await pushAndExpectWait(scene, /backup/);
   else if (arrival === 'rollback') await rollBack(scene, choices.chance(0.5));
   else if (arrival === 'restart') requireSuccess(await runCommand(world, 'stack', 'restart', world.stack, 'worker'));
@@ -80,10 +90,11 @@ async function meetBackup(scene: Scene, choices: Choices): Promise<void> {
     throw new Violation('G7', `the ${arrival} has ended the backup`);
   const archives = await countArchives(scene);
   await world.runIn('proxy', `rm ${SLOW_BACKUP}`);
-  if (arrival !== 'cancel')
+  const lacksMaintenanceMode = stopped === 'app' && world.head.release.hasBackupHooks;
+  if (arrival !== 'cancel' && !lacksMaintenanceMode)
     await judge.waitForStatus('G7', 'the backup is completed', async () => (await countArchives(scene)) > archives);
   await expectLog('the backup ends', (lines) => lines.at(-1) === 'end');
-  await judge.expectCurrent();
+  await (stopped ? expectHeal(scene) : judge.expectCurrent());
 }
 
 async function meetJob(scene: Scene, choices: Choices): Promise<void> {
