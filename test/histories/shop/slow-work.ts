@@ -20,9 +20,21 @@ function drawArrival({ model, note }: Scene, choices: Choices, others: readonly 
   return arrival;
 }
 
-/** Calls a route whose work goes on if the client disconnects. The steps judge that work by its traces. */
-const startWork = ({ world }: Scene, route: string): void =>
-  void world.windlass.call('POST', `stacks/${world.stack}/${route}`).catch(() => {});
+/** Calls a route until its work has begun, because a locked stack refuses it. The steps judge the work by its traces. */
+async function startWork({ world, judge }: Scene, route: string, hasBegun: () => Promise<boolean>): Promise<void> {
+  let isCalling = false;
+  const endCall = (): void => {
+    isCalling = false;
+  };
+  await judge.waitForStatus('G5', `the work of POST ${route} begins`, async () => {
+    const wasCalling = isCalling;
+    if (await hasBegun()) return true;
+    if (wasCalling) return false;
+    isCalling = true;
+    world.windlass.call('POST', `stacks/${world.stack}/${route}`).then(endCall, endCall);
+    return false;
+  });
+}
 
 const readLines = async ({ world }: Scene, file: string): Promise<string[]> =>
   (await world.runIn('proxy', `touch ${file}; cat ${file}`)).split('\n').filter(Boolean);
@@ -69,8 +81,7 @@ async function meetBackup(scene: Scene, choices: Choices): Promise<void> {
   await world.runIn('proxy', `rm -f ${BACKUP_LOG}; touch ${SLOW_BACKUP}`);
   const expectLog = (expectation: string, test: (lines: string[]) => boolean): Promise<unknown> =>
     judge.waitForStatus('G4', expectation, async () => test(await readLines(scene, BACKUP_LOG)));
-  startWork(scene, 'backups');
-  await expectLog('the backup begins', (lines) => lines.length > 0);
+  await startWork(scene, 'backups', async () => (await readLines(scene, BACKUP_LOG)).length > 0);
 
   let stopped: string | null = null;
   if (arrival === 'crash') stopped = await crash(scene, choices, { isInHook: true });
@@ -101,8 +112,7 @@ async function meetJob(scene: Scene, choices: Choices): Promise<void> {
   const { world, judge } = scene;
   const arrival = drawArrival(scene, choices, ['cancel']);
   if (arrival === 'rollback') await prepareRollback(scene, choices);
-  startWork(scene, 'jobs/export/run');
-  await judge.waitForStatus('G5', 'the job begins', async () => (await world.findJob('export')) !== undefined);
+  await startWork(scene, 'jobs/export/run', async () => (await world.findJob('export')) !== undefined);
 
   if (arrival === 'crash') await crash(scene, choices);
   else if (arrival === 'rollback') await rollBack(scene, choices.chance(0.5));
