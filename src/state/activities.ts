@@ -21,9 +21,18 @@ export const listActivities = (deps: LeaseDependencies, stack: string): readonly
     isLeaseHeld(deps, id) ? (deps.state.activity.records.get(id) ?? []) : [],
   );
 
-/** Leaves out the activities that the caller is a part of, because work is never in its own way. */
+/**
+ * Leaves out an activity whose lease names this process although it no longer holds it, as after a release that could
+ * not be stored. A stack's lease is taken over in that case too.
+ */
+export const listLiveActivities = (deps: LeaseDependencies, stack: string): readonly ActivityRecord[] =>
+  listActivities(deps, stack).filter(
+    ({ id }) => deps.state.heldLeases.has(id) || findLease(deps.store, id)?.owner !== deps.settings.owner,
+  );
+
+/** Also leaves out the activities that the caller is a part of, because work is never in its own way. */
 export const listOtherActivities = (deps: LeaseDependencies, stack: string): readonly ActivityRecord[] =>
-  listActivities(deps, stack).filter(({ id }) => !listCurrentLeases().some(({ stacks }) => stacks?.includes(id)));
+  listLiveActivities(deps, stack).filter(({ id }) => !listCurrentLeases().some(({ stacks }) => stacks?.includes(id)));
 
 export const findActivityInTheWay = (
   deps: LeaseDependencies,

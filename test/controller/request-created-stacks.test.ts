@@ -21,6 +21,7 @@ import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
+import { toActivityId } from '../../src/state/records/activity.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
@@ -117,7 +118,7 @@ describe('a stack created by a request', () => {
     void backup(new OperationContext(other), stack, { signal: never }).catch(() => {});
     await world.sim.run(reading.promise);
     // Extend the lease, because its heartbeat runs in real time and the simulated clock is faster.
-    expect(store.renew(leaseName(stack), 'other', 1e9, world.sim.clock.nowMs())).toBe(true);
+    expect(store.renew(leaseName(toActivityId(stack, 'backup')), 'other', 1e9, world.sim.clock.nowMs())).toBe(true);
   }
 
   it('is healed after its container is stopped manually', async () => {

@@ -277,7 +277,7 @@ describe('clearStack', () => {
     state.clearStack('shop', occasion);
     const deleted = keys.filter((key) => store.value(key) === undefined);
     expect(deleted.sort()).toEqual(
-      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', ...prefixes]
+      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', 'backup-needs/', ...prefixes]
         .map((prefix) => toKey(prefix, 'shop'))
         .sort(),
     );

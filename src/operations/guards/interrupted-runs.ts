@@ -1,7 +1,7 @@
 // Closes the history records that a crashed process left as `running`.
 
 import type { RunRecord } from '../../core/status/event.ts';
-import { listActivities } from '../../state/activities.ts';
+import { listLiveActivities } from '../../state/activities.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 type RunDependencies = Pick<Dependencies, 'store' | 'state' | 'clock' | 'settings'>;
@@ -24,7 +24,7 @@ const isUnderLease = ({ operation, trigger }: RunRecord): boolean =>
 const listOpenRuns = (deps: RunDependencies, filter: { readonly stack?: string } = {}): readonly RunRecord[] =>
   deps.store
     .runs({ ...filter, outcome: 'running' })
-    .filter(({ id, stack }) => !listActivities(deps, stack).some(({ run }) => run === id));
+    .filter(({ id, stack }) => !listLiveActivities(deps, stack).some(({ run }) => run === id));
 
 /** Call this right after acquiring the stack's lease, when no earlier run under that lease can still be active. */
 export function closeRunsUnderLease(deps: RunDependencies, stack: string): void {
