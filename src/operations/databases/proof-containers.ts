@@ -2,7 +2,7 @@
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import { runUnfenced } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 
 const REMOVAL_TIMEOUT_MS = 2 * 60_000;
 
@@ -12,7 +12,7 @@ const withProofLease = <T>(
   container: string,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> => withLeases(deps, [`@${container}`], { signal, exclusive: true }, work);
+): Promise<T> => withGate(deps, [], { signal, leases: [`@${container}`], exclusive: true }, work);
 
 async function removeContainer({ deps }: OperationContext, container: string, signal: AbortSignal): Promise<void> {
   await deps.jobs.remove(container, signal);
