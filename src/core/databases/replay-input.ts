@@ -1,6 +1,6 @@
 // Passes a dump through a recipe's editor, and remembers the line at which each statement arrives. A client names only
 // the line of an error.
-import type { DumpEditor, Recipe, SchemaDigester } from './recipe.ts';
+import type { DumpEditor, DumpScanner, Recipe, SchemaDigester } from './recipe.ts';
 import { LINE_FEED } from './sql-scanner.ts';
 import { decodeTableName } from './tables.ts';
 
@@ -22,6 +22,9 @@ export class ReplayInput {
   readonly #recipe: Recipe;
   readonly editor: DumpEditor;
   readonly digester: SchemaDigester;
+  readonly #scanner: DumpScanner;
+  /** The input that the current chunk has produced. */
+  readonly #parts: Buffer[] = [];
   #starts: { readonly line: number; readonly description: string }[] = [];
   #line = 1;
 
@@ -29,29 +32,32 @@ export class ReplayInput {
     this.#recipe = recipe;
     this.editor = recipe.createEditor(skipsFailed);
     this.digester = recipe.createDigester();
-  }
-
-  async *edit(dump: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-    const parts: Buffer[] = [];
-    const send = (bytes: Buffer): void => {
-      for (let at = bytes.indexOf(LINE_FEED); at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) this.#line++;
-      parts.push(bytes);
-    };
-    const scanner = this.#recipe.createScanner({
-      onRows: send,
-      onMissingText: (text) => send(Buffer.from(text)),
+    this.#scanner = recipe.createScanner({
+      onRows: (bytes) => this.#send(bytes),
+      onMissingText: (text) => this.#send(Buffer.from(text)),
       onStatement: (statement) => {
         this.digester.onStatement(statement);
         if (!/^(?:\n|--|;)/.test(statement)) this.#remember(statement);
-        send(Buffer.from(this.editor.edit(statement), 'latin1'));
+        this.#send(Buffer.from(this.editor.edit(statement), 'latin1'));
       },
     });
-    for await (const chunk of dump) {
-      scanner.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length));
-      if (parts.length > 0) yield parts.length === 1 ? parts.pop()! : Buffer.concat(parts.splice(0));
-    }
-    scanner.finish();
-    yield Buffer.concat([...parts, Buffer.from(this.editor.finish(), 'latin1')]);
+  }
+
+  /** Takes the next chunk of the dump, and returns the input that is complete. That may be nothing. */
+  push(chunk: Uint8Array): Buffer {
+    this.#scanner.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length));
+    return this.#parts.length === 1 ? this.#parts.pop()! : Buffer.concat(this.#parts.splice(0));
+  }
+
+  /** Returns the rest of the input. */
+  finish(): Buffer {
+    this.#scanner.finish();
+    return Buffer.concat([...this.#parts.splice(0), Buffer.from(this.editor.finish(), 'latin1')]);
+  }
+
+  #send(bytes: Buffer): void {
+    for (let at = bytes.indexOf(LINE_FEED); at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) this.#line++;
+    this.#parts.push(bytes);
   }
 
   #remember(statement: string): void {

@@ -88,6 +88,14 @@ while IFS=: read -r content path; do
   echo changed
 done`;
 
+async function* editDump(dump: AsyncIterable<Uint8Array>, input: ReplayInput): AsyncGenerator<Buffer> {
+  for await (const chunk of dump) {
+    const edited = input.push(chunk);
+    if (edited.length > 0) yield edited;
+  }
+  yield input.finish();
+}
+
 export class DatabaseServer {
   readonly deps: Pick<Dependencies, 'engine' | 'clock'>;
   readonly containerId: string;
@@ -202,7 +210,7 @@ export class DatabaseServer {
       ...command,
       script: replay,
       args: logins,
-      stdin: input.edit(dump),
+      stdin: editDump(dump, input),
       takeLine(line) {
         const [, hex] = FAILED_STATEMENT.exec(line) ?? [];
         if (hex && failed.length < MAX_FAILED_STATEMENTS) failed.push(decodeFailure(hex));
