@@ -51,7 +51,7 @@ export function describeFirstBackups(backups: readonly FirstBackup[], { draft }:
   ];
 }
 
-/** `announced` are the backups that the user has agreed to. Returns what did not succeed. */
+/** `announced` are the backups that the user has agreed to. Returns the commands that repeat what did not succeed. */
 export async function takeFirstBackups(
   context: CommandContext,
   plan: SetupPlan,
@@ -74,18 +74,21 @@ export async function takeFirstBackups(
   for (const { stack, message } of skipped) plan.warn(`cannot plan the first backup of ${stack}: ${oneLine(message)}`);
   const taken: FirstBackup[] = [];
   const failures: string[] = [];
-  const run = async (...argv: string[]): Promise<boolean> => {
+  const succeeds = async (...argv: string[]): Promise<boolean> => {
     stop.throwIfAborted();
     const code = await plan.tryCommand(argv);
-    const isGood = code === EXIT.done || code === EXIT.inconclusive;
-    if (!isGood) failures.push(`windlass ${argv.join(' ')}`);
-    return isGood;
+    return code === EXIT.done || code === EXIT.inconclusive;
   };
-  for (const backup of takesAll ? due : due.filter(isAgreed))
-    if (await run('backup', formatStackAddress(backup.stack))) taken.push(backup);
+  for (const backup of takesAll ? due : due.filter(isAgreed)) {
+    const address = formatStackAddress(backup.stack);
+    if (await succeeds('backup', address)) taken.push(backup);
+    else failures.push(`windlass backup ${address}`);
+  }
   // The copies come before the drills, which take longer and protect nothing.
-  if (taken.length > 0 && plan.draft.config.archives?.replicas?.length) await run('backups', 'replicate');
-  for (const { stack, hasDrill } of taken) if (hasDrill) await run('backups', 'drill', formatStackAddress(stack));
+  if (taken.length > 0 && plan.draft.config.archives?.replicas?.length && !(await succeeds('backups', 'replicate')))
+    failures.push('windlass backups replicate');
+  for (const address of taken.flatMap(({ stack, hasDrill }) => (hasDrill ? formatStackAddress(stack) : [])))
+    if (!(await succeeds('backups', 'drill', address))) failures.push(`windlass backups drill ${address}`);
   for (const { stack } of announced)
     if (![...due, ...skipped].some((other) => other.stack === stack))
       plan.warn(`${stack} was not backed up by this run; check that its settings are committed`);
