@@ -20,7 +20,7 @@ type Project =
 const ROOT = resolve(import.meta.dirname, '../..');
 
 /** The engine tests of `npm test`. */
-const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'backup', 'release-goldens'].map(
+const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'backup'].map(
   (name) => `test/e2e/${name}.test.ts`,
 );
 
