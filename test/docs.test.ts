@@ -55,6 +55,29 @@ describe('links', () => {
   });
 });
 
+describe('the maps for contributors', () => {
+  const listPaths = (text: string): string[] =>
+    [...text.matchAll(/`([\w.-]+\/[\w./-]*)`/g)].map(([, path = '']) => path);
+  const isMissing = (...parts: string[]): boolean => !existsSync(join(ROOT, ...parts));
+
+  it('name code and tests that exist for each feature', () => {
+    const [, section = ''] = /^## Where a feature is tested$([\s\S]*?)^## /m.exec(read('CONTRIBUTING.md')) ?? [];
+    const rows = section.split('\n').filter((line) => line.startsWith('| '));
+    const paths = rows.slice(1).flatMap((row) => {
+      const [, , code = '', tests = ''] = row.split('|');
+      return [...listPaths(code).map((path) => `src/${path}`), ...listPaths(tests).map((path) => `test/${path}`)];
+    });
+    expect(paths.length).toBeGreaterThan(50);
+    expect(paths.filter((path) => isMissing(path))).toEqual([]);
+  });
+
+  it('name files that exist in the architecture', () => {
+    const paths = listPaths(read('docs/design/architecture.md'));
+    expect(paths.length).toBeGreaterThan(50);
+    expect(paths.filter((path) => isMissing('src', path) && isMissing(path))).toEqual([]);
+  });
+});
+
 it('the pages name only npm scripts that exist', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
   const named = PAGES.flatMap((page) => [...read(page).matchAll(/\bnpm (?:run |(?=test|start))([a-z][a-z:-]*)/g)]);
