@@ -216,3 +216,16 @@ it('keeps the rights of an application account from 14 to 18', async () => {
   expect(sockets).toBeDefined();
   expect(docker('volume', 'ls', '-q')).not.toContain(sockets);
 });
+
+it('rehearses the upgrade of a server that has only roles, unless it has got a table since its backup', async () => {
+  const stack = openStack();
+  stack.declare({ image: OLD, volumes: [`data:${HOME}/data`] });
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  stack.query('create role readers');
+  expect(await stack.fleet.query('backup', stack.name)).toMatchObject({ code: 0 });
+  stack.declare({ image: NEW, volumes: [`data:${HOME}`] });
+  expect(await stack.fleet.query('rehearse', stack.name)).toMatchObject({ code: 0 });
+  stack.query('create table orders ()');
+  const { out, err } = await stack.fleet.query('rehearse', stack.name);
+  expect(out + err).toContain('inconclusive');
+});

@@ -231,6 +231,10 @@ export class DatabaseServer {
     return { schemaDigest: input.digester.finish(), skipped: failed.map(oneLine) };
   }
 
+  async hasTables(): Promise<boolean> {
+    return sumRows(await this.#readCatalog({ code: 'DUMP_FAILED', action: 'list the tables of' })).length > 0;
+  }
+
   async countRows(): Promise<readonly TableRows[]> {
     const command = { args: ['count'], code: 'REPLAY_FAILED', action: 'count the rows of' } as const;
     return sumRows(await this.#readCatalog({ ...command, timeoutMs: TRANSFER_TIMEOUT_MS }));

@@ -16,6 +16,7 @@ import { cleanPath } from '../backup/capture/live-mounts.ts';
 import { planNextBackup } from '../backup/capture/plan-capture.ts';
 import { listDataMounts } from '../backup/data-locations.ts';
 import type { OperationContext } from '../context.ts';
+import { findServer } from '../databases/find-server.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Member } from '../restore/drill/copies.ts';
@@ -151,4 +152,21 @@ export async function hasOnlyEmptyArchives(deps: Dependencies, stack: string): P
     if (!archive || holdsData(archive.manifest)) return false;
   }
   return true;
+}
+
+/** Whether the stack has never had more than databases without tables, so that a copy from its empty archive lacks nothing. */
+export async function hasOnlyEmptyDatabases(
+  parent: OperationContext,
+  { stack, manifest }: Pick<Member, 'stack' | 'manifest'>,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const ctx = parent.forStack(stack);
+  const applied = ctx.deps.store.applied(stack);
+  if (!applied || !manifest.databases?.length) return false;
+  for (const database of manifest.databases) {
+    const server = await findServer(ctx, applied.desired, database, signal).catch(ignoreFault);
+    if ((await server?.hasTables().catch(ignoreFault)) !== false) return false;
+  }
+  const { filledSince } = await compareData(ctx, { stack, manifest }, signal);
+  return filledSince.length === 0 && hasOnlyEmptyArchives(ctx.deps, stack);
 }

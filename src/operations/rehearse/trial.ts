@@ -38,7 +38,7 @@ import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../r
 import type { CopyContexts } from './copy-commit.ts';
 import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
-import { compareData, hasOnlyEmptyArchives } from './missing-data.ts';
+import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
 import { describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 import { TableWatch } from './table-watch.ts';
@@ -179,7 +179,16 @@ export class Trial {
       throw error;
     };
     if (this.#update.failure) await fail(this.#update.failure.fault);
-    await this.#tables.compare(isolated, desired, this.#update.downtimeMs !== undefined, signal);
+    const isUpgrade = this.#update.downtimeMs !== undefined;
+    await this.#tables.compare(isolated, desired, isUpgrade, signal);
+    // An upgrade also carries over roles, rights and settings, which a server has even without a table.
+    if (
+      isUpgrade &&
+      this.#data === 'absent' &&
+      this.#members.length === 1 &&
+      (await hasOnlyEmptyDatabases(ctx, member, signal))
+    )
+      this.#data = 'present';
     this.#step = 'test';
     await testCopy(isolated, this.#copy, this.#options, this.#run.addHook).catch(fail);
   }
