@@ -45,7 +45,15 @@ async function runPhases(
   { id, signal, note, startedAtMs, completedPhases }: TransferHookOptions,
 ): Promise<void> {
   const pending = phases.filter((phase) => !completedPhases.has(phase));
-  if (pending.length === 0) return;
+  if (pending.length === 0) {
+    // A phase is recorded as completed before its journal is deleted, and a crash can come between the two.
+    const hasJournal = ctx.deps.state.hookJournal
+      .all()
+      .some(({ run }) => run.stack === stack && phases.includes(run.phase));
+    if (hasJournal)
+      await withLeases(ctx.deps, [stack], { signal }, (signal) => resumeInterruptedHooks(ctx, [stack], { signal }));
+    return;
+  }
   const applied = ctx.deps.store.applied(stack);
   if (applied) {
     await withLeases(ctx.deps, [stack], { signal }, async (signal) => {
