@@ -75,8 +75,9 @@ describe('a drill', () => {
     expect(names).toEqual(expect.arrayContaining([`${DB}-drill-postgres-1`, `${SSO}-drill-keycloak-1`]));
     for (const [name, { HostConfig, NetworkSettings }] of seen) {
       expect([name, Object.keys(HostConfig.PortBindings ?? {})]).toEqual([name, []]);
-      for (const network of Object.keys(NetworkSettings.Networks))
-        expect(network).toMatch(/-drill(?:-boot1)?_default$/);
+      // The tool that looks at a database's write-ahead log has no network at all.
+      const allowed = name.endsWith('-tool') ? /^none$/ : /-drill(?:-boot1)?_default$/;
+      for (const network of Object.keys(NetworkSettings.Networks)) expect(network).toMatch(allowed);
     }
     expect([...networks.values()].every(Boolean), JSON.stringify([...networks])).toBe(true);
     expect(networks.size).toBeGreaterThanOrEqual(2);
