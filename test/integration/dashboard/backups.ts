@@ -20,8 +20,10 @@ export function describeBackups(ui: Dashboard): void {
       expect(await findRow(page, billing).textContent()).toContain('Never backed up');
       expect(await findRow(page, wiki).textContent()).toContain('Partial');
       await findRow(page, db).getByRole('img', { name: 'Backup; Drill passed; Backup', exact: true }).waitFor();
-      const gaps = await findPanel(page, 'Data in no backup').getByRole('listitem').allTextContents();
-      expect(gaps).toEqual([
+      const gaps = findPanel(page, 'Data in no backup').getByRole('listitem');
+      // The coverage loads after the table.
+      await gaps.first().waitFor();
+      expect(await gaps.allTextContents()).toEqual([
         expect.stringContaining(`${wiki}-mediaUncovered`),
         expect.stringContaining(`${billing}_invoicesNo backup yet`),
         expect.stringContaining('_cacheExcluded'),
