@@ -19,6 +19,7 @@ import type { Desired, DesiredService } from '../../src/core/state/desired.ts';
 import { createHookPorts } from '../../src/hooks/engine-ports.ts';
 import { removeExpiredJobs } from '../../src/hooks/expired-jobs.ts';
 import { startHook } from '../../src/hooks/run.ts';
+import { stopService } from '../../src/operations/runtime/compose/stop-service.ts';
 import type { ContainerEngine } from '../../src/ports/container-engine.ts';
 import type { HookPorts } from '../../src/ports/hooks.ts';
 import type { JobInput, JobRunner } from '../../src/ports/job-runner.ts';
@@ -162,11 +163,12 @@ describe.each([
         forceRecreate: false,
         signal: signal(),
       });
+    const stopDeps = { engine: world.engine, clock, redact: String, settings: { timeoutMs: 60_000 } };
     const ports: HookPorts = createHookPorts(
       {
         ...world,
         http: () => Promise.reject(new Error('no requests here')),
-        stop: (containers, _reason, signal) => Promise.all(containers.map(({ id }) => world.engine.stop(id, signal))),
+        stop: (containers, reason, signal) => stopService({ deps: stopDeps, signal }, containers, reason),
       },
       {
         home: root,

@@ -45,7 +45,9 @@ export interface StopSettings {
 }
 
 export interface StopScope {
-  readonly deps: Dependencies;
+  readonly deps: Pick<Dependencies, 'engine' | 'clock' | 'redact'> & {
+    readonly settings: Pick<Dependencies['settings'], 'timeoutMs'>;
+  };
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
   /** Learns of each drain command or hook that has failed, which is also noted. */
