@@ -60,6 +60,7 @@ volumes: { data: {} }
       healthcheck: { test: test -e /tmp/up, interval: 1m, start_period: 5m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
+    // The engine hangs if a health check starts in the instant of a pause, so the cache is checked rarely.
     [`stacks/${JOINED}/compose.yaml`]: `services:
   migrate: { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: [sh, -c, "echo migrate >>/data/log"] }
   vpn:
@@ -70,7 +71,7 @@ volumes: { data: {} }
   client: { ${SMALL}, network_mode: "service:vpn", command: sleep 9999 }
   cache:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: sleep 9999,
-      healthcheck: { test: "true", interval: 1s } }
+      healthcheck: { test: "true", interval: 15s, start_period: 1m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
     [`stacks/${JOINED}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { cache: pause } }\n',
