@@ -24,6 +24,22 @@ const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'bac
   (name) => `test/e2e/${name}.test.ts`,
 );
 
+/** The longest files of the other suites. Only the release suite runs them, so that CI takes under an hour on a slow machine. */
+const LONGEST: readonly string[] = [
+  'e2e/adopt',
+  'e2e/keycloak',
+  'integration/archive-store',
+  'integration/container',
+  'integration/contract-engine28',
+  'integration/docker-group',
+  'integration/forge-gitea',
+  'integration/nodes-data',
+  'integration/nodes-move',
+  'integration/pull-request-restore',
+  'integration/restic',
+  'integration/upgrade',
+].map((name) => `test/${name}.test.ts`);
+
 const NEEDS_VITE: readonly RegExp[] = [
   // The file replaces a module, or spies on its exports.
   /\bvi\.(mock|doMock|resetModules)\(|^import \* as /m,
@@ -35,10 +51,10 @@ const NEEDS_VITE: readonly RegExp[] = [
 const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
 
 const isForRelease = (file: string): boolean =>
-  file.startsWith('test/release/') || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
+  selectProject(file) === 'release' || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
 
 function selectProject(file: string): Project {
-  if (file.startsWith('test/release/')) return 'release';
+  if (file.startsWith('test/release/') || LONGEST.includes(file)) return 'release';
   if (file.startsWith('test/integration/')) return 'integration';
   if (file.startsWith('test/histories/')) return 'histories';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
@@ -53,7 +69,7 @@ export function listTestFiles(): Map<Project, string[]> {
   const files = globSync('{test,src,scripts,bench,dashboard}/**/*.{test,spec}.*', { cwd: ROOT }).filter((file) =>
     /\.(test|spec)\.[cm]?[jt]sx?$/.test(file),
   );
-  const missing = MAIN_PATHS.filter((file) => !files.includes(file));
-  if (missing.length > 0) throw new Error(`MAIN_PATHS names files that do not exist: ${missing.join(', ')}`);
+  const missing = [...MAIN_PATHS, ...LONGEST].filter((file) => !files.includes(file));
+  if (missing.length > 0) throw new Error(`projects.ts names files that do not exist: ${missing.join(', ')}`);
   return Map.groupBy(IS_FULL_SWEEP ? files.filter(isForRelease) : files, selectProject);
 }
