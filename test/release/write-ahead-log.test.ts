@@ -1,26 +1,22 @@
 // A real PostgreSQL that archives its write-ahead log goes on doing so after each kind of restore, and after an upgrade.
-import { mkdirSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { docker, until } from '../e2e/fleet.ts';
 import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
 import { openStack } from './postgres-stack.ts';
 
 const HOME = '/var/lib/postgresql';
-const ARCHIVE_COMMAND = 'test ! -f /wal/%f && cp %p /wal/%f';
+const ARCHIVE_COMMAND = 'test ! -f /tmp/%f && cp %p /tmp/%f';
 
 beforeAll(ensurePostgresImages, 900_000);
 
-/** The archive is a host folder that no backup holds, so every container of the stack could reach it. */
+/** The archive is a volume that backups exclude, so a restore keeps it. At /tmp, the server's user may write to it. */
 function openArchivingStack() {
   const stack = openStack();
-  const folder = join(stack.fleet.dir, 'wal');
-  mkdirSync(folder);
-  docker('run', '--rm', '--network', 'none', '-v', `${folder}:/wal`, `${POSTGRES}:15`, 'chown', 'postgres', '/wal');
   return {
     ...stack,
-    mount: `${folder}:/wal`,
-    listSegments: () => readdirSync(folder),
+    mount: 'other:/tmp',
+    declare: (db) => stack.declare(db, { backup: { volumes: { exclude: ['other'] } } }),
+    listSegments: () => docker('exec', stack.container, 'ls', '/tmp').split('\n'),
     async backUp(): Promise<string> {
       const { code, out, err } = await stack.fleet.query('backup', stack.name);
       expect(code, err).toBe(0);
@@ -67,7 +63,7 @@ it('archives after a replay, an undo from files that are restored twice, and an 
   await stack.expectArchiving();
 }, 1_200_000);
 
-it('keeps a first boot out of the archive that ALTER SYSTEM has set up', async () => {
+it('archives after a replay if ALTER SYSTEM has set that up', async () => {
   const stack = openArchivingStack();
   stack.declare({ image: `${POSTGRES}:15`, volumes: [`./data:${HOME}/data`, stack.mount] });
   await stack.install();
