@@ -32,6 +32,7 @@ import { findRemedy, getGuardedOperation, isAutomaticRetry } from '../operations
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
 import { updateHealth } from '../operations/reconcile/update-health.ts';
+import { readRollback } from '../operations/reconcile/wanted-version.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
@@ -69,6 +70,8 @@ interface Reconcile {
   readonly restoring: readonly RestoreRecord[];
   /** What was in the stack's way before the observation. */
   readonly activities: string;
+  /** When the stack's rollback was asked for, as known before the evaluation. */
+  readonly rollbackAskedAtMs: number | undefined;
   /** Set while the applied revision is healed in place of a blocked one, which the status must go on describing. */
   readonly blockage?: Blockage;
 }
@@ -130,6 +133,7 @@ export class StackReconciler {
       snapshot,
       restoring: listUnfinishedRestores(deps),
       activities: this.#activities.mark(name),
+      rollbackAskedAtMs: readRollback(deps, name)?.request?.atMs,
     };
     this.#activities.queueOnChange(name, run.activities);
     if (this.#scope.queue.isEarly(name)) return this.#healDuringBackoff(run);
@@ -189,8 +193,10 @@ export class StackReconciler {
     return this.#reconcileEvaluated(run, evaluation);
   }
 
-  #isStale({ name, activities }: Reconcile): boolean {
-    return this.#activities.mark(name) !== activities;
+  /** An evaluation from before a manual rollback would deploy the rejected version once more. */
+  #isStale({ name, activities, rollbackAskedAtMs }: Reconcile): boolean {
+    const request = readRollback(this.#scope.deps, name)?.request;
+    return this.#activities.mark(name) !== activities || (request !== undefined && request.atMs !== rollbackAskedAtMs);
   }
 
   /** Whether the stack runs its deployed version, except for what a backup has stopped and for other drift. */

@@ -79,8 +79,11 @@ function judgeRollback({ deps }: OperationContext, stack: string, to: string, as
   if (ended && !isReported && deps.clock.nowMs() - ended.endedAtMs < STATUS_DELAY_MS) return null;
   if (ended?.outcome === 'succeeded') return { outcome: 'succeeded' };
   if (ended?.outcome === 'failed') return { outcome: 'failed', message: `${subject} failed: ${ended.message}` };
-  const isOvertaken = latest?.operation === 'deploy' && latest.revision !== to && latest.startedAtMs > askedAtMs;
-  if (isOvertaken || readRollback(deps, stack)?.instead !== to)
+  const rollback = readRollback(deps, stack);
+  const isDeploySince = latest?.operation === 'deploy' && latest.revision !== to && latest.startedAtMs > askedAtMs;
+  // A retry of the rejected commit can start before the controller has heard of the rollback, which then cancels it.
+  const isOvertaken = isDeploySince && !rollback?.isHeld && latest.revision !== rollback?.revision;
+  if (isOvertaken || rollback?.instead !== to)
     return { outcome: 'failed', message: `a newer commit or command has replaced ${subject}` };
   const [hold] = listVisibleHolds(deps, stack).filter(({ service }) => service === '');
   if (hold) return { outcome: 'unfinished', message: `${subject} waits, because the stack is now ${hold.kind}` };

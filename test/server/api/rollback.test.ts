@@ -1,5 +1,7 @@
 // Rollbacks through the API and with `--server`: what runs is what was shown.
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
+import { EffectiveRevisions } from '../../../src/operations/reconcile/effective-revision.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { OPERATOR_TOKEN } from '../test-server.ts';
@@ -117,4 +119,27 @@ it('rolls a suspended stack back with --server once it is resumed, and follows g
   await waitForRevision(commits[1]);
   await post('/stacks/shop/resume');
   await waitForRevision(commits[2]);
+});
+
+it('does not deploy what it has evaluated before a rollback', async () => {
+  const { sim, server, post, push, commits, waitForRevision } = await serveVersions();
+  await server.startController();
+  await sim.run(sim.clock.sleep(1_000));
+  const { evaluate } = EffectiveRevisions.prototype;
+  const spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate');
+  onTestFinished(() => spy.mockRestore());
+  const fourth = push(4);
+  let isRolledBack = false;
+  spy.mockImplementation(async function (...args) {
+    const evaluations = await evaluate.apply(this, args);
+    const isOfReconcile = args[0].length === 1 && args[1].revision.commit === fourth;
+    if (isOfReconcile && !isRolledBack) {
+      isRolledBack = true;
+      await recordManualRollback(sim.ctx, 'shop', args[1], commits[1], 'cli', { hold: true });
+    }
+    return evaluations;
+  });
+  await post('/reconcile');
+  await waitForRevision(commits[1]);
+  expect(sim.deps.store.runs({ stack: 'shop' }).map(({ revision }) => revision)).not.toContain(fourth);
 });
