@@ -67,7 +67,8 @@ def upgrade():
 
 const DJANGO: Tool = {
   name: 'django',
-  migrate: 'python3 -m django migrate --settings settings',
+  // The checks import the application, so they would let the migration of a crashing release fail too.
+  migrate: 'python3 -m django migrate --skip-checks --settings settings',
   serve: 'python3 server.py',
   refusesNewerSchema: false,
   files: {
