@@ -1,5 +1,6 @@
 // Rollbacks through the API and with `--server`: what runs is what was shown.
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { StackReconciler } from '../../../src/controller/stack-reconciler.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { EffectiveRevisions } from '../../../src/operations/reconcile/effective-revision.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
@@ -127,12 +128,13 @@ it('does not deploy what it has evaluated before a rollback', async () => {
   await sim.run(sim.clock.sleep(1_000));
   const { evaluate } = EffectiveRevisions.prototype;
   const spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate');
-  onTestFinished(() => spy.mockRestore());
+  const reconcile = vi.spyOn(StackReconciler.prototype, 'reconcile');
+  onTestFinished(() => void vi.restoreAllMocks());
   const fourth = push(4);
   let isRolledBack = false;
   spy.mockImplementation(async function (...args) {
     const evaluations = await evaluate.apply(this, args);
-    const isOfReconcile = args[0].length === 1 && args[1].revision.commit === fourth;
+    const isOfReconcile = reconcile.mock.calls.length > 0 && args[1].revision.commit === fourth;
     if (isOfReconcile && !isRolledBack) {
       isRolledBack = true;
       await recordManualRollback(sim.ctx, 'shop', args[1], commits[1], 'cli', { hold: true });
