@@ -186,7 +186,8 @@ describe('the copy', () => {
   });
 
   it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', async () => {
-    const t = await deployShop({ settings: { hooks: { test: FAILING_HOOKS.pre_update } } });
+    const withUnsortedKeys = { timeout: '1m', ...FAILING_HOOKS.pre_update[0] };
+    const t = await deployShop({ settings: { hooks: { test: [withUnsortedKeys] } } });
     await t.backUp();
     const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
     expect((await failDrill()).data.cure).toBeUndefined();

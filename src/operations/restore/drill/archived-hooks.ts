@@ -1,14 +1,18 @@
 // Explains a failed `test` hook that git has changed since the backup. A drill runs the hooks of the archived version.
 import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { isMap } from '../../../core/json.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { OperationContext } from '../../context.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { listWords } from './sidecars.ts';
 
-/** The `test` hooks, and the jobs that they name. */
+/** The `test` hooks, and the jobs that they name. The keys are sorted, because a manifest stores them that way. */
 function describeTests({ hooks, jobs }: LoadedStack): string {
   const words = listWords(hooks['test'] ?? []);
-  return JSON.stringify([hooks['test'], Object.entries(jobs).filter(([name]) => words.includes(name))]);
+  const named = Object.fromEntries(Object.entries(jobs).filter(([name]) => words.includes(name)));
+  return JSON.stringify([hooks['test'], named], (_key, value: unknown) =>
+    isMap(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value,
+  );
 }
 
 /** Returns the error unchanged if git has the same hooks as `archived`, the declaration that the drill restored. */
