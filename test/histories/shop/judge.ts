@@ -207,9 +207,10 @@ export class ShopJudge {
   }
 
   async #expectAlert(subject: string, test: (alert: Alert) => boolean, skipped = 0): Promise<void> {
-    await waitFor('G6', `an alert tells of ${subject}`, async () =>
-      this.#world.alerts.received.slice(skipped).some(test),
-    );
+    const listAlerts = (): readonly Alert[] => this.#world.alerts.received.slice(skipped);
+    await waitFor('G6', `an alert tells of ${subject}`, async () => listAlerts().some(test)).catch(() => {
+      throw new Violation('G6', `no alert tells of ${subject}; these have arrived: ${JSON.stringify(listAlerts())}`);
+    });
   }
 
   /** The gate's backup may restart the old app, but nothing may replace it. */
