@@ -12,7 +12,7 @@ import type { ControllerScope } from '../scope.ts';
 
 const COMMIT_TIMEOUT_MS = 5_000;
 
-/** A commit that cannot be read in time is left out. */
+/** If the search for a commit does not end in time, the message names the one that it had reached, or none. */
 export async function addCauses<T extends { readonly draft: Draft }>(
   { deps, ctx, revision: active }: ControllerScope,
   items: readonly T[],
@@ -20,7 +20,8 @@ export async function addCauses<T extends { readonly draft: Draft }>(
   const commits = new Map<Draft, CommitSummary | null>();
   const read = async (draft: Draft): Promise<void> => {
     const { stack = '', revision = '' } = draft;
-    commits.set(draft, await findLastChange(ctx, active.snapshot?.fleet, stack, revision));
+    const keep = (commit: CommitSummary | null): void => void commits.set(draft, commit);
+    keep(await findLastChange(ctx, active.snapshot?.fleet, stack, revision, keep));
   };
   const drafts = items.map(({ draft }) => draft).filter(({ revision }) => revision !== undefined);
   if (drafts.length > 0) await waitAtMost(deps.clock, COMMIT_TIMEOUT_MS, Promise.allSettled(drafts.map(read)));

@@ -30,19 +30,22 @@ export async function summarizeCommit(deps: Dependencies, id: string): Promise<C
 
 /**
  * Returns the newest commit up to `revision` that changed the stack, among those that touch the files that it has in
- * `fleet`. If there is none within reach, it returns `revision` itself.
+ * `fleet`. If there is none within reach, it returns `revision` itself. Asking Compose whether such a commit changed the
+ * stack can take seconds, so `onCandidate` gets each one first, for a caller that cannot wait.
  */
 export async function findLastChange(
   ctx: OperationContext,
   fleet: LoadedFleet | undefined,
   stack: string,
   revision: string,
+  onCandidate?: (commit: CommitSummary | null) => void,
 ): Promise<CommitSummary | null> {
   const { deps } = ctx;
   const applied = deps.store.applied(stack);
   const start = applied?.revision === revision ? (applied.firstRevision ?? revision) : revision;
   const paths = fleet && revision !== '' ? listPaths(fleet, stack) : [];
-  const found = paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start).catch(ignoreFault);
+  const found =
+    paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, onCandidate).catch(ignoreFault);
   return summarizeCommit(deps, found ?? start);
 }
 
@@ -80,6 +83,7 @@ async function searchHistory(
   stack: string,
   paths: readonly string[],
   start: string,
+  onCandidate: ((commit: CommitSummary | null) => void) | undefined,
 ): Promise<string> {
   const { source } = ctx.deps;
   const known = remembered.get(source) ?? new Map<string, string>();
@@ -107,6 +111,7 @@ async function searchHistory(
       // Usually only one commit has touched the files between two deploys, and then Compose need not be asked.
       const replaced = findReplacedRevision(ctx.deps, stack, start);
       if (replaced && (await readContent(replaced).catch(ignoreFault)) === parentContent) continue;
+      onCandidate?.(await summarizeCommit(ctx.deps, commit));
       const isChanged = await changesStack(ctx, stack, parent, commit);
       if (isChanged === null) return commit;
       if (isChanged) continue;

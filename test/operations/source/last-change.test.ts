@@ -55,6 +55,16 @@ it.each([`"https://127.0.0.1:9/\${TOKEN}.git"`, `"\${FILE:-other.yaml}"`])(
   },
 );
 
+it('offers the commit that touched the stack while Compose has not answered', async () => {
+  install();
+  const change = sim.source.push(shop('2'));
+  const revision = sim.source.push({ 'README.md': 'text' });
+  vi.spyOn(sim.ctx.versions, 'compare').mockReturnValue(new Promise(() => {}));
+  const { fleet } = await sim.ctx.reader.read(revision);
+  const offered = await new Promise((resolve) => findLastChange(sim.ctx, fleet, 'shop', revision, resolve));
+  expect(offered).toMatchObject({ id: change });
+});
+
 it('does not take a host file that cannot be read for a change', async () => {
   sim.useOverlay(sim.dir);
   const [before, after] = [install(), sim.source.push(shop('2'))];
