@@ -1,5 +1,5 @@
 // Judges the shop by what its client, its worker and its database have seen, and by what its operator has asked for.
-import { isIdle } from '../judges/judge.ts';
+import { isIdle as runsNothing } from '../judges/judge.ts';
 import { type Guarantee, Violation, waitFor } from '../judges/violation.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Alert } from './alerts.ts';
@@ -27,6 +27,9 @@ const REASONS: Record<Decision, string> = {
 };
 
 const isTrue = (status: StackStatus, type: string): boolean => findCondition(status, type)?.status === 'True';
+/** A slow backup that a remedy has cancelled starts again at once, and runs until its step ends it. */
+const isIdle = (status: StackStatus): boolean =>
+  runsNothing(status.lastRun?.operation === 'backup' ? { ...status, lastRun: null } : status);
 const isRolledBack = (status: StackStatus): boolean => findCondition(status, 'Ready')?.reason === 'RolledBack';
 
 /** Whether the docs promise that the old app serves although this release fails. */

@@ -23,7 +23,7 @@ export interface StackStatus {
   readonly applied: { readonly revision: string } | null;
   readonly attempt: object | null;
   readonly lastRehearsal?: { readonly revision: string; readonly outcome: string; readonly message: string };
-  readonly lastRun: { readonly outcome: string } | null;
+  readonly lastRun: { readonly operation: string; readonly outcome: string } | null;
 }
 
 const COMMAND = [process.execPath, process.env.WINDLASS ? resolve(process.env.WINDLASS) : PROGRAM];
