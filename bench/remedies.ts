@@ -18,6 +18,9 @@ const ARRIVALS = [0.1, 0.25, 0.4, 0.55, 0.7];
 const BUDGET = 1.5;
 const TIMEOUT_MS = 120_000;
 
+/** The time until the service has started again, by the moment from which it counts. */
+type Times = Readonly<Record<string, number>>;
+
 /** A backup stops `db`. A release changes only `web`, which has no data. */
 const declare = (name: string, version: number): Record<string, string> => ({
   [`stacks/${name}/compose.yaml`]: `x-base: &base { image: ${IMAGE}, command: sleep 2147483647, init: true, network_mode: none, stop_grace_period: 0s }
@@ -67,19 +70,22 @@ export async function benchRemedies(): Promise<readonly Row[]> {
     await run('backups', 'remove', stdout.trim(), '--yes');
   };
   const remedies = {
-    async heal(): Promise<number> {
+    async heal(): Promise<Times> {
       // Repeated heals would back off.
       state.stack.healTimes.delete(name);
       const startedAtMs = Date.now();
+      // On a busy disk, the engine takes much longer to end the container, and no heal can start before that.
       docker('kill', web);
+      const reportedAtMs = Date.now();
       await waitUntil('the heal', () => hasSucceeded('heal', startedAtMs));
-      return readStartMs() - startedAtMs;
+      const upAtMs = readStartMs();
+      return { 'the start of `docker kill`': upAtMs - startedAtMs, 'the end of `docker kill`': upAtMs - reportedAtMs };
     },
-    async rollback(): Promise<number> {
+    async rollback(): Promise<Times> {
       const startedAtMs = Date.now();
       await run('rollback', name, '--yes');
       await waitUntil('the rollback', () => hasSucceeded('rollback', startedAtMs));
-      return readStartMs() - startedAtMs;
+      return { '`windlass rollback`': readStartMs() - startedAtMs };
     },
   };
 
@@ -89,7 +95,7 @@ export async function benchRemedies(): Promise<readonly Row[]> {
     const backupMs = await measureMs(() => run('backup', name, '--full'));
     const rows: Row[] = [];
     for (const [remedy, measure] of Object.entries(remedies)) {
-      const [alone, beside]: [number[], number[]] = [[], []];
+      const [alone, beside]: [Times[], Times[]] = [[], []];
       for (const share of ARRIVALS) {
         await release();
         alone.push(await measure());
@@ -102,14 +108,17 @@ export async function benchRemedies(): Promise<readonly Row[]> {
         };
         await Promise.all([backUp(), arrive()]);
       }
-      rows.push({
-        bench: `${remedy}-during-backup`,
-        kind: 'controller',
-        stacks: 1,
-        peer: `the same ${remedy} without a backup`,
-        ...compareTimes(median(beside), median(alone), BUDGET),
-        note: `from \`${remedy === 'heal' ? 'docker kill' : 'windlass rollback'}\` until the service has started, at ${ARRIVALS.length} moments of a backup of ${mib} MiB that takes ${Math.round(backupMs)} ms: ${beside.join(', ')} ms; medians`,
-      });
+      for (const from of Object.keys(alone[0]!)) {
+        const select = (times: readonly Times[]): number[] => times.map((each) => each[from]!);
+        rows.push({
+          bench: `${remedy}-during-backup`,
+          kind: 'controller',
+          stacks: 1,
+          peer: `the same ${remedy} without a backup`,
+          ...compareTimes(median(select(beside)), median(select(alone)), BUDGET),
+          note: `from ${from} until the service has started, at ${ARRIVALS.length} moments of a backup of ${mib} MiB that takes ${Math.round(backupMs)} ms: ${select(beside).join(', ')} ms; medians`,
+        });
+      }
     }
     return rows;
   } finally {
