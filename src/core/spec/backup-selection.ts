@@ -45,6 +45,25 @@ export const listExcludedPaths = (backup: BackupConfig | null, source: BackupDat
 export const isForRestic = (settings: Pick<BackupConfig, 'restic'>, source: BackupDataSource): boolean =>
   (settings.restic ?? []).some((glob) => matchesSource(glob, source));
 
+/**
+ * Lists the folders of a volume or mounted folder that `backup.bulk` names, where '' is its root. An entry is a glob,
+ * which a plain path may follow.
+ */
+export function listBulkFolders(
+  { bulk = [] }: Pick<BackupConfig, 'bulk'>,
+  source: BackupDataSource,
+): readonly string[] {
+  return bulk.flatMap((entry) => {
+    const parts = entry.split('/');
+    for (let length = parts.length; length > 0; length--) {
+      const [glob, inside] = [parts.slice(0, length).join('/'), parts.slice(length)];
+      if (glob === '' || inside.some((part) => part === '..' || /[*?]/.test(part))) break;
+      if (matchesSource(glob, source)) return inside.filter((part) => part !== '' && part !== '.').join('/');
+    }
+    return [];
+  });
+}
+
 export interface UnmatchedGlob {
   readonly glob: string;
   readonly path: readonly (string | number)[];
@@ -52,7 +71,7 @@ export interface UnmatchedGlob {
 
 /** Finds mistyped or outdated globs, which match no volume or folder. Catch-all globs such as `**` are not reported. */
 export function findUnmatchedGlobs(
-  backup: Pick<Backup, 'volumes' | 'exclude' | 'restic'>,
+  backup: Pick<Backup, 'volumes' | 'exclude' | 'restic' | 'bulk'>,
   sources: readonly BackupDataSource[],
 ): readonly UnmatchedGlob[] {
   const withPaths = (globs: readonly string[] = [], path: readonly string[]): readonly UnmatchedGlob[] =>
@@ -62,6 +81,9 @@ export function findUnmatchedGlobs(
     ...withPaths(backup.volumes?.exclude, ['volumes', 'exclude']),
     ...Object.keys(backup.exclude ?? {}).map((glob) => ({ glob, path: ['exclude', glob] })),
     ...withPaths(backup.restic, ['restic']),
+    ...withPaths(backup.bulk, ['bulk']).filter(
+      ({ glob }) => !sources.some((source) => listBulkFolders({ bulk: [glob] }, source).length > 0),
+    ),
   ].filter(({ glob }) => !/^(?:\.\/)?[*/]+$/.test(glob) && !sources.some((source) => matchesSource(glob, source)));
 }
 

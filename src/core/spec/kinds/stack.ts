@@ -210,6 +210,13 @@ export const BackupSettings = Type.Object(
         { ...strict, description: 'the schedule of restore drills' },
       ),
     ),
+    bulk: Type.Optional(
+      Type.Array(VolumeGlob, {
+        maxItems: 100,
+        description:
+          'the volumes and folders that hold many uploads, or folders in them such as `html/data`; they are backed up in full, but a rehearsal runs without their files, and a drill checks a sample; databases are always copied',
+      }),
+    ),
     reuse: Type.Optional(
       Type.Boolean({
         description:
