@@ -1,0 +1,84 @@
+// Lets restic walk a volume or folder on its node, and restores the resulting snapshot there. restic runs in a helper
+// container without a network, and reaches the repository only through this process.
+import type { PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
+
+/** The only entry of a snapshot's root: the volume or folder itself, with its owner, mode and attributes. */
+export const TREE_ROOT = '/data';
+
+/** Paths are those of restic's own layout. The methods return null only for a file that does not exist. */
+export interface RepositoryFiles {
+  /** For messages. */
+  readonly url: string;
+  getSize(path: string): Promise<number | null>;
+  /** Returns fewer bytes at the end of the file. */
+  read(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null>;
+  /** Atomic and durable. */
+  write(path: string, bytes: Uint8Array): Promise<void>;
+  remove(path: string): Promise<void>;
+  /** Includes subfolders. `folder` ends in a slash. */
+  list(folder: string): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
+}
+
+/** An initialised restic repository without a password, which holds the snapshots of one node. */
+export interface TreeRepository {
+  readonly files: RepositoryFiles;
+  /** Whether the files are reached over a network, which a stopped service may be needed for. */
+  readonly isRemote: boolean;
+}
+
+export interface OpenCaptureOptions {
+  /** Nothing may prune it until the manifest that names the new snapshot is stored. */
+  readonly repository: TreeRepository;
+  /** Names the stack, its node and the place, such as `shop@edge/volume/data`. Its newest snapshot is the parent. */
+  readonly place: string;
+  /** The snapshot's tags. */
+  readonly tags: readonly string[];
+  /** Globs, as for a tar. */
+  readonly exclude: readonly string[];
+  readonly signal: AbortSignal;
+}
+
+export interface CopyTreeOptions {
+  readonly signal: AbortSignal;
+  /** Services are down, so nothing is uploaded, and no unchanged file is read for the monthly check. */
+  readonly isDowntime: boolean;
+  /** Services may write meanwhile, so a file that vanishes is no error. */
+  readonly allowChanging: boolean;
+  /** With `allowChanging`, receives each file that was seen to change during the pass. It costs another scan. */
+  readonly onChanged?: (path: string) => void;
+  /** Counts unchanged files as done. */
+  readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
+  readonly onStall?: (message: string) => void;
+}
+
+/** `plainBytes` estimates the space that all of the data takes, however little of it was new. */
+export interface TreeFacts
+  extends Pick<PayloadRecord, 'plainBytes' | 'contentBytes' | 'root' | 'ownerBase' | 'way' | 'notCaptured'> {
+  readonly restic: ResticLocation;
+  /** Includes the root. */
+  readonly entryCount: number;
+  /** What the passes added to the repository. */
+  readonly addedBytes: number;
+}
+
+/** The backup of one volume or folder. It keeps a helper container until it is closed. */
+export interface TreeCapture {
+  /** Makes one pass, which reads only what has changed since the pass before it, or since the last backup. */
+  copy(options: CopyTreeOptions): Promise<void>;
+  /** Uploads what was held back during a downtime, and stores the snapshot of the last pass, and of no other. */
+  finish(signal: AbortSignal, onProgress?: (doneBytes: number, totalBytes: number) => void): Promise<TreeFacts>;
+  /** It is idempotent and never throws. */
+  close(): Promise<void>;
+}
+
+/** A snapshot that has the tree ID of the signed manifest. */
+export interface StoredTree {
+  readonly files: RepositoryFiles;
+  /** Its ID in these files. A copy's differs from the one in the manifest. */
+  readonly snapshot: string;
+  /** The node whose backups these files hold. No other remote node may read them. */
+  readonly node: string;
+}
+
+/** Selects the part of a snapshot that is restored. All folders are restored in any case. */
+export type TreeFilter = (file: { readonly path: string; readonly sizeBytes: number }) => boolean;
