@@ -1,6 +1,8 @@
 // Deletes archives by retention rule or by ID.
 
 import type { RetentionDecision } from '../../core/archive/retention.ts';
+import { isArchiveIdPrefix } from '../../core/archive/select-archive.ts';
+import { Fault } from '../../core/fault.ts';
 import { ArchiveCatalog, type ArchiveRemoval } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Detailed, StackInput, StreamCall } from '../call.ts';
@@ -38,5 +40,11 @@ export async function removeArchives(
 ): Promise<void> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
   const snapshot = await fetchFleet(ctx);
-  for (const id of ids) onItem(await catalog.removeArchive(snapshot, await catalog.find(id), confirmed));
+  for (const name of ids) {
+    const id = await catalog.find(name);
+    // A stack's name and `latest` mean another archive after each backup, and also after each removal.
+    if (confirmed && !(isArchiveIdPrefix(name) && id.startsWith(name)))
+      throw new Fault('USAGE', `${name} now means archive ${id.slice(0, 12)}; to remove that one, name it by its ID`);
+    onItem(await catalog.removeArchive(snapshot, id, confirmed));
+  }
 }

@@ -9,6 +9,7 @@ import {
   type RetentionDecision,
   type RetentionInput,
 } from '../../core/archive/retention.ts';
+import { createNoArchiveFault, type SelectableArchive, selectArchive } from '../../core/archive/select-archive.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
@@ -119,25 +120,28 @@ export class ArchiveCatalog {
   }
 
   /**
-   * Expands an ID prefix. Throws ARCHIVE_MISSING if nothing matches, and USAGE if the prefix is invalid or ambiguous.
+   * Returns the full ID for the start of an ID, a stack's name or `latest`, which means the newest backup of `stack` if
+   * that is given. Throws ARCHIVE_MISSING if nothing matches, and USAGE if the name is invalid or ambiguous.
    */
-  async find(prefix: string): Promise<string> {
-    if (!/^[0-9a-f]{8,64}$/.test(prefix))
-      throw new Fault('USAGE', `invalid archive ID ${prefix}: expected at least 8 hex digits`);
+  async find(name: string, stack?: string): Promise<string> {
+    const seen: SelectableArchive[] = [];
+    const select = (entries: readonly ArchiveStoreEntry[], replica: string | undefined): string | undefined => {
+      const marked = entries.map((entry) => ({
+        ...entry,
+        damagedAtMs: findDamage(this.#deps.state, entry.id, replica),
+      }));
+      for (const entry of marked) seen.push(entry);
+      return selectArchive(marked, name, stack)?.id;
+    };
     const listing = this.#archiveStore.list();
-    let found = ((await listing.catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []).filter(({ id }) =>
-      id.startsWith(prefix),
-    );
+    let id = select((await listing.catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? [], this.#replica);
     // The archive may exist only in a replica.
-    for (const { store } of this.#isReplica ? [] : (this.#archives.replicas ?? []))
-      if (found.length === 0) found = (await store.list()).filter((entry) => entry.id.startsWith(prefix));
-    if (found.length > 1)
-      throw new Fault('USAGE', `archive ID ${prefix} matches ${found.length} archives; use more digits`);
-    const [entry] = found;
-    if (entry) return entry.id;
+    for (const replica of this.#isReplica ? [] : (this.#archives.replicas ?? []))
+      id ??= select(await replica.store.list(), replica.name);
+    if (id !== undefined) return id;
     // A store that is gone may have had it.
     await listing;
-    throw new Fault('ARCHIVE_MISSING', `archive ${prefix} not found`);
+    throw createNoArchiveFault(seen, name, stack);
   }
 
   /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
