@@ -1,5 +1,6 @@
 // A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { BlobRef } from '../core/archive/manifest.ts';
+import type { TreeReader } from './blob-repository.ts';
 
 export interface StoredManifest {
   readonly id: string;
@@ -72,6 +73,8 @@ export interface ArchiveStore {
   hasBlob(digest: string, sizeBytes?: number): Promise<boolean>;
   /** Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the digest does not match. */
   readBlob(digest: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Reads the payloads of the format `restic`, which `readBlob` cannot. Absent if the store has no repositories. */
+  readonly trees?: TreeReader;
   /** Ends the protection of blobs that no manifest of this writer will reference. */
   release(digests: readonly string[]): Promise<void>;
 

@@ -1,10 +1,27 @@
 // A deduplicating blob store for large or frequently archived data. It allows one writer at a time.
 import type { BlobRef } from '../core/archive/manifest.ts';
-import type { ResticLocation } from '../core/archive/payload.ts';
+import type { PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
+import type { TarEntry } from '../core/archive/tar-listing.ts';
+import type { StoredTree, TreeRepository } from './trees.ts';
 
 export interface RepositoryPutResult {
   readonly blob: BlobRef;
   readonly restic: ResticLocation;
+}
+
+/** No prune touches the repository until the `BlobWriter` is closed. */
+export interface NodeWriter {
+  readonly repository: TreeRepository;
+  /** Every new snapshot needs these tags. */
+  readonly tags: readonly string[];
+}
+
+/** Reads payloads of the format `restic`. The methods throw ARCHIVE_MISSING or ARCHIVE_DAMAGED. */
+export interface TreeReader {
+  /** Finds the payload's snapshot, which no prune touches until `work` has ended. */
+  withTree<T>(payload: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T>;
+  /** Yields the entries at and below `path`, where '' is the root. It reads the content of no file. */
+  list(payload: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry>;
 }
 
 export interface BlobWriter {
@@ -16,6 +33,11 @@ export interface BlobWriter {
     source: AsyncIterable<Uint8Array>,
     options: { readonly stack: string; readonly signal: AbortSignal },
   ): Promise<RepositoryPutResult>;
+  /**
+   * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`. Absent
+   * for the repository of `archives.restic`, which only this host can reach.
+   */
+  openNode?(node: string, signal: AbortSignal): Promise<NodeWriter>;
   /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
   close(): void;
 }

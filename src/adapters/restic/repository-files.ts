@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { RepositoryFiles } from '../../ports/trees.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
 import { RESTIC_FOLDER, type RemoteObjects } from '../archive/remote/remote-objects.ts';
@@ -15,19 +16,7 @@ export const TEMP_FOLDER = 'tmp/';
 /** Allows for a whole pack on a slow link. */
 const READ_RETRY = { ...DEFAULT_REMOTE_RETRY, deadlineMs: 10 * 60_000 };
 
-/** Paths are those of restic's own layout. The methods return null only for a file that does not exist. */
-export interface RepositoryFiles {
-  /** For messages. */
-  readonly url: string;
-  getSize(path: string): Promise<number | null>;
-  /** Returns fewer bytes at the end of the file. */
-  read(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null>;
-  /** Atomic and durable. */
-  write(path: string, bytes: Uint8Array): Promise<void>;
-  remove(path: string): Promise<void>;
-  /** Includes subfolders. `folder` ends in a slash. */
-  list(folder: string): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
-}
+export type { RepositoryFiles };
 
 /** restic stores a file under the SHA-256 digest of its bytes. */
 export const ID = /^[0-9a-f]{64}$/;

@@ -19,10 +19,9 @@ const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
+ * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`.
  */
-export const MANIFEST_VERSION = 7;
-/** An archive that needs none of version 7 keeps this version, so that older releases can still restore it. */
-export const FILES_MANIFEST_VERSION = 6;
+export const MANIFEST_VERSION = 8;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -35,6 +34,7 @@ const AtMs = Type.Integer({ minimum: 0, maximum: 8_640_000_000_000_000 });
 const Name = Type.String({ pattern: '^[a-z0-9][a-z0-9_-]{0,62}$' });
 /** `NAME` on the local node, and `NAME@NODE` on any other. */
 const StackId = Type.String({ pattern: '^[a-z0-9][a-z0-9_-]{0,62}(?:@(?!local$)[a-z0-9][a-z0-9_-]{0,62})?$' });
+const RepositoryName = Type.String({ pattern: '^[a-z0-9][a-z0-9._-]{0,127}$' });
 const Service = Type.String({ pattern: '^[A-Za-z0-9._-]{1,255}$' });
 const Line = Type.String({ maxLength: 4_096, pattern: '^[^\\u0000-\\u001f]*$' });
 const Path = Type.String({ minLength: 1, maxLength: 4_096, pattern: '^[^\\u0000]*$' });
@@ -73,12 +73,16 @@ const Payload = Type.Object(
       Type.Object({ services: Type.Array(Service, { maxItems: 10_000 }), changedFiles: Count }, strict),
     ),
     killed: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
-    format: oneOf(['tar+zstd', 'raw+zstd', 'tar', 'raw']),
+    heldStill: Type.Optional(Type.Literal(true)),
+    keptChanging: Type.Optional(Type.Array(Text, { maxItems: 100 })),
+    format: oneOf(['tar+zstd', 'raw+zstd', 'tar', 'raw', 'restic']),
     plainDigest: Digest,
     plainBytes: Bytes,
     contentBytes: Type.Optional(Bytes),
     blob: Blob,
-    restic: Type.Optional(Type.Object({ repository: Digest, snapshot: Digest, tree: Digest }, strict)),
+    restic: Type.Optional(
+      Type.Object({ repository: Digest, snapshot: Digest, tree: Digest, node: Type.Optional(RepositoryName) }, strict),
+    ),
     entries: Type.Object({ count: Count, digest: Digest }, strict),
     root: orNull(Type.Object({ uid: Id, gid: Id, mode: Mode }, strict)),
     ownerBase: Type.Optional(Type.Object({ uid: Id, gid: Id }, strict)),
@@ -380,6 +384,15 @@ export interface EncodedManifest {
 
 export const computeArchiveId = (bytes: Uint8Array): string => sha256Hex(bytes);
 
+const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecord): boolean =>
+  format === 'restic' || restic?.node !== undefined || heldStill !== undefined || keptChanging !== undefined;
+
+/** Returns the oldest version that can describe a new archive, so that as many releases as possible can restore it. */
+export function chooseManifestVersion(payloads: readonly PayloadRecord[], hasReplay: boolean): number {
+  if (payloads.some(needsVersion8)) return 8;
+  return hasReplay || payloads.some(({ ownerBase }) => ownerBase) ? 7 : 6;
+}
+
 /** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */
 export function encodeManifest(manifest: Manifest): EncodedManifest {
   return encode(manifest, 'Manifest', findArchiveError);
@@ -529,12 +542,14 @@ function findArchiveError(manifest: Manifest): string | null {
     if (!hasSafeName(payload)) return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
     if (payload.file !== undefined && ((kind !== 'file' && kind !== 'host') || payload.entries.count !== 2))
       return `has a payload that is not a single file: ${JSON.stringify(name)}`;
-    if (format === 'tar' && manifest.version < 2)
+    if ((format === 'tar' && manifest.version < 2) || (needsVersion8(payload) && manifest.version < 8))
       return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
     const isPlain = format === 'tar' || format === 'raw';
     if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
       return `has an uncompressed payload that does not match its blob: ${JSON.stringify(name)}`;
-    if (restic !== undefined && !isPlain)
+    if (format === 'restic' && (kind === 'dump' || blob.digest !== restic?.tree || plainDigest !== restic.tree))
+      return `has a payload that does not match its restic snapshot: ${JSON.stringify(name)}`;
+    if (restic !== undefined && !isPlain && format !== 'restic')
       return `has a compressed payload in a restic repository: ${JSON.stringify(name)}`;
   }
   const dumpError = findDumpError(manifest);

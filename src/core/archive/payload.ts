@@ -1,11 +1,16 @@
 // The manifest record of one backed-up volume, directory, file or database dump.
 
-/** The restic snapshot that holds one blob. Integrity is checked against the blob's own digest. */
+/** The restic snapshot that holds one payload. */
 export interface ResticLocation {
   /** All three IDs have the full 64 hex digits, because a short ID can become ambiguous. */
   readonly repository: string;
   readonly snapshot: string;
   readonly tree: string;
+  /**
+   * Names the repository inside the archive store, which has one for each machine: the name of a node, followed on Swarm
+   * by a dot and the host of the data. Absent for the repository of `archives.restic`.
+   */
+  readonly node?: string;
 }
 
 export interface PayloadRecord {
@@ -27,8 +32,15 @@ export interface PayloadRecord {
   readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
   /** The services that can write to the data and were killed or crashed instead of stopping. */
   readonly killed?: readonly string[];
-  /** The blob's format. `tar` and `raw` are uncompressed. */
-  readonly format: 'tar+zstd' | 'raw+zstd' | 'tar' | 'raw';
+  /** Under `quiesce: auto`, the writers kept running, and a second scan proved that nothing changed during the copy. */
+  readonly heldStill?: true;
+  /** Under `quiesce: auto`, the writers were stopped because of such paths. Empty if the data could not be scanned. */
+  readonly keptChanging?: readonly string[];
+  /**
+   * The blob's format. `tar` and `raw` are uncompressed. `restic` is a snapshot of the files themselves, whose tree ID
+   * takes the place of every digest, and which cannot be read as a blob.
+   */
+  readonly format: 'tar+zstd' | 'raw+zstd' | 'tar' | 'raw' | 'restic';
   /** The SHA-256 of the uncompressed tar stream, in hex. A dump is never read back, so it has its blob's digest. */
   readonly plainDigest: string;
   readonly plainBytes: number;
@@ -36,7 +48,7 @@ export interface PayloadRecord {
   readonly contentBytes?: number;
   /** The SHA-256 and size of the stored bytes. */
   readonly blob: { readonly digest: string; readonly sizeBytes: number };
-  /** Set if a `tar` blob is in a restic repository. A store that has its own copy does not need the repository. */
+  /** Set if the payload is in a restic repository. A store that has its own copy does not need the repository. */
   readonly restic?: ResticLocation;
   /** The length and SHA-256 of the canonical entry list. */
   readonly entries: { readonly count: number; readonly digest: string };
@@ -49,6 +61,19 @@ export interface PayloadRecord {
   /** What the transport could not read, such as setuid bits or xattrs. Empty if the payload is complete. */
   readonly notCaptured: readonly string[];
 }
+
+/** Returns the fields of a payload that restic has walked. `contentBytes` counts all files, changed or not. */
+export const describeTree = (
+  restic: ResticLocation,
+  entryCount: number,
+  contentBytes: number,
+): Pick<PayloadRecord, 'format' | 'restic' | 'blob' | 'plainDigest' | 'entries'> => ({
+  format: 'restic',
+  restic,
+  blob: { digest: restic.tree, sizeBytes: contentBytes },
+  plainDigest: restic.tree,
+  entries: { count: entryCount, digest: restic.tree },
+});
 
 /** The space that a volume or folder takes once it is restored and its dumps are replayed. */
 export const getRestoredBytes = ({ plainBytes, rebuilt }: PayloadRecord): number =>

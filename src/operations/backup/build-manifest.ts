@@ -3,9 +3,8 @@
 import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import {
+  chooseManifestVersion,
   type DatabaseRecord,
-  FILES_MANIFEST_VERSION,
-  MANIFEST_VERSION,
   type Manifest,
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
@@ -92,7 +91,7 @@ export async function prepareManifest(
   const madeAtMs = clock.nowMs();
   return (records, project) => ({
     format: 'windlass-archive',
-    version: hasReplay || records.some(({ ownerBase }) => ownerBase) ? MANIFEST_VERSION : FILES_MANIFEST_VERSION,
+    version: chooseManifestVersion(records, hasReplay),
     madeAtMs,
     stack: stack.name,
     payloads: [...records],

@@ -136,7 +136,7 @@ describe('a payload in a restic repository', () => {
 describe('an untrusted manifest', () => {
   const sample = () => sampleManifest();
   it.each<[string, unknown, string]>([
-    ['from a newer version', { ...sample(), version: 8 }, 'ARCHIVE_TOO_NEW'],
+    ['from a newer version', { ...sample(), version: 9 }, 'ARCHIVE_TOO_NEW'],
     ['with version 0', { ...sample(), version: 0 }, 'ARCHIVE_INVALID'],
     ['with an unknown field', { ...sample(), extra: 1 }, 'ARCHIVE_INVALID'],
     ['of another program', { format: 'restic' }, 'ARCHIVE_INVALID'],

@@ -1,5 +1,5 @@
 // Brings the data that the target of a failed move has written back to the source.
-import { encodeManifest } from '../../../core/archive/manifest.ts';
+import { chooseManifestVersion, encodeManifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
@@ -59,6 +59,13 @@ async function composeReturnArchive(ctx: OperationContext, moved: string, rescue
     return after.plainDigest === before.plainDigest ? before : after;
   });
   if (payloads.every((payload, index) => payload === manifest.payloads[index])) return null;
-  const { bytes } = encodeManifest({ ...manifest, payloads, purpose: 'safety', madeAtMs: ctx.deps.clock.nowMs() });
+  const version = Math.max(manifest.version, chooseManifestVersion(payloads, false));
+  const { bytes } = encodeManifest({
+    ...manifest,
+    version,
+    payloads,
+    purpose: 'safety',
+    madeAtMs: ctx.deps.clock.nowMs(),
+  });
   return archives.store.putManifest(bytes, archives.sign(bytes));
 }

@@ -2,7 +2,7 @@
 // lacks what the stack wrote while the restore was being prepared. The previous data is at rest by now, so reading it
 // stops nothing.
 
-import { encodeManifest, type Manifest } from '../../../core/archive/manifest.ts';
+import { chooseManifestVersion, encodeManifest, type Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
@@ -255,6 +255,7 @@ function describeFiles(
     }));
   return {
     ...declaration,
+    version: Math.max(first.version, chooseManifestVersion(payloads, false)),
     payloads,
     mounts,
     volumes: [...first.volumes, ...added].map((volume) => ({
