@@ -5,7 +5,7 @@ import { parseJobMount } from '../hook/mount.ts';
 import { isStrictlyWithin, isWithin } from '../paths.ts';
 import { withDependencies } from '../render/only-services.ts';
 import { type BackupDataSource, formatSourceGlob, listExcludedPaths } from '../spec/backup-selection.ts';
-import type { BackupConfig } from '../spec/kinds/backup.ts';
+import { type BackupConfig, getQuiesceSettings } from '../spec/kinds/backup.ts';
 import type { Job } from '../spec/kinds/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 
@@ -39,7 +39,8 @@ export function planDumpJobs<Item extends Storage>(
   model: ComposeProject,
   storage: readonly Item[],
 ): DumpJobPlan<Item> {
-  const { dump, restore, quiesce = {} } = settings;
+  const { dump, restore } = settings;
+  const quiesce = getQuiesceSettings(settings);
   const listJobs = (names: readonly string[] = []) => names.flatMap((name) => stack.jobs[name] ?? []);
   const running = Object.keys(quiesce).filter((service) => quiesce[service] === 'none');
   // A job without a service that runs does not say which server it talks to.

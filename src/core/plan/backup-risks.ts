@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import { listDatabases } from '../databases/declared.ts';
 import { isWithin } from '../paths.ts';
 import { isIncludedInBackup } from '../spec/backup-selection.ts';
-import type { Backup } from '../spec/kinds/backup.ts';
+import { type Backup, getQuiesceSettings } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
 import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
@@ -51,8 +51,8 @@ function compareContents(before: Settings, after: Settings): readonly string[] {
   const excluded = Object.entries(after.exclude ?? {}).flatMap(([source, paths]) =>
     paths.filter((path) => !before.exclude?.[source]?.includes(path)).map((path) => `${path} in ${source} is excluded`),
   );
-  const running = Object.entries(after.quiesce ?? {})
-    .filter(([service, mode]) => mode === 'none' && before.quiesce?.[service] !== 'none')
+  const running = Object.entries(getQuiesceSettings(after))
+    .filter(([service, mode]) => mode === 'none' && getQuiesceSettings(before)[service] !== 'none')
     .map(([service]) => `${service} keeps running during backups`);
   return [...excluded, ...running];
 }

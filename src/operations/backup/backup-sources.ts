@@ -4,7 +4,12 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isForRestic } from '../../core/spec/backup-selection.ts';
-import type { BackupConfig, Quiesce } from '../../core/spec/kinds/backup.ts';
+import {
+  type BackupConfig,
+  getQuiesceSettings,
+  type Quiesce,
+  type QuiesceSetting,
+} from '../../core/spec/kinds/backup.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
@@ -31,27 +36,37 @@ export const selectResticSources = (
  */
 export function chooseQuiesceModes(
   { resolved }: HookSubject,
-  { quiesce }: BackupConfig,
+  settings: BackupConfig,
   captured: readonly BackupSource[],
   applied: Applied | null,
   {
     dumped,
     skipped,
   }: { readonly dumped: readonly { readonly database: OfService }[]; readonly skipped: readonly OfService[] },
-): ReadonlyMap<string, Quiesce> {
+): ReadonlyMap<string, QuiesceSetting> {
+  const quiesce = getQuiesceSettings(settings);
   const users = new Set(captured.flatMap((source) => source.services));
   // A failed deploy may have left writers that the deployed revision does not declare.
   const names = new Set([...sortByStartOrder(resolved.desired.services).map(({ name }) => name), ...users]);
   const getDefault = (name: string): Quiesce =>
     !users.has(name) ? 'none' : isOneShot(applied, name) ? 'pause' : 'stop';
-  const choose = (name: string): Quiesce => {
-    if (dumped.some(({ database }) => database.service === name)) return quiesce?.[name] ?? 'none';
-    // The files of a running server are worthless, whatever was set for the case of a dump.
-    if (skipped.some(({ service }) => service === name) && quiesce?.[name] === 'none') return getDefault(name);
-    return quiesce?.[name] ?? getDefault(name);
+  const choose = (name: string): QuiesceSetting => {
+    const isDumped = dumped.some(({ database }) => database.service === name);
+    const mode = quiesce[name] ?? (isDumped ? 'none' : (quiesce['*'] ?? getDefault(name)));
+    // A server whose dump has failed is shut down cleanly, whatever was set for the case of a dump.
+    if (skipped.some(({ service }) => service === name) && (mode === 'none' || mode === 'auto'))
+      return getDefault(name);
+    return mode === 'auto' && getDefault(name) !== 'stop' ? getDefault(name) : mode;
   };
   return new Map([...names].map((name) => [name, choose(name)]));
 }
+
+/** Gives every service with `auto` the mode `instead`. */
+export const replaceAuto = (
+  modes: ReadonlyMap<string, QuiesceSetting>,
+  instead: Quiesce,
+): ReadonlyMap<string, Quiesce> =>
+  new Map([...modes].map(([service, mode]) => [service, mode === 'auto' ? instead : mode]));
 
 /** A move stops every service, including those that mount no data. */
 export const planFullStop = ({ services }: Desired): ReadonlyMap<string, Quiesce> =>

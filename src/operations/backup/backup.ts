@@ -38,6 +38,7 @@ import {
   assertDumpWritten,
   chooseQuiesceModes,
   planFullStop,
+  replaceAuto,
   selectResticSources,
   unmarkDumpedServers,
 } from './backup-sources.ts';
@@ -308,7 +309,7 @@ async function writeArchive(
     const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
     const quiesceModes =
       move === undefined
-        ? chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name), dumps)
+        ? replaceAuto(chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name), dumps), 'stop')
         : planFullStop(desired);
     const startStoringProject = (): Promise<StoredProject> =>
       (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));

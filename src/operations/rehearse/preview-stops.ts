@@ -1,5 +1,6 @@
 // Tells a plan which services the backups before an update stop.
 
+import { getQuiesceSettings } from '../../core/spec/kinds/backup.ts';
 import { dumpsInHooks, resolveBackupSettings } from '../archive/backup-settings.ts';
 import { planNextBackup } from '../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../context.ts';
@@ -47,7 +48,8 @@ export async function listStoppedByBackup(
   };
   const next = await plan().catch(ignoreUnresolved);
   if (!next) return [];
-  const { quiesce = {}, databases } = next.settings;
+  const { databases } = next.settings;
+  const quiesce = getQuiesceSettings(next.settings);
   const writers = next.capture.captured.flatMap(({ services }) => services);
   const isStopped = (service: string): boolean =>
     quiesce[service]

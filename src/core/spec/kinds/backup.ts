@@ -7,6 +7,8 @@ import { documentHeader, strict } from './common.ts';
 import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
+/** A backup turns `auto` into `none` if the service's data holds still, and into `stop` if it does not. */
+export type QuiesceSetting = Quiesce | 'auto';
 
 export const Backup = Type.Object(
   {
@@ -38,6 +40,15 @@ export type BackupConfig = Static<typeof BackupSettings>;
 export const hasDumpJobs = (settings: BackupConfig | null): boolean =>
   (settings?.dump ?? settings?.restore) !== undefined;
 
+/** Returns the `quiesce` setting by service. The key `*` stands for the unlisted services that can write backed-up data. */
+export const getQuiesceSettings = (settings: BackupConfig | null): Readonly<Record<string, QuiesceSetting>> =>
+  settings?.quiesce === 'auto' ? { '*': 'auto' } : (settings?.quiesce ?? {});
+
+function mergeQuiesce(app: Backup | null, stack: BackupConfig | null): BackupConfig['quiesce'] {
+  if (!app?.quiesce || !stack?.quiesce) return stack?.quiesce ?? app?.quiesce;
+  return { ...getQuiesceSettings(app), ...getQuiesceSettings(stack) };
+}
+
 /** Whether `schedule: never` says that the stack needs no backups. */
 export const isOptedOut = (app: Backup | null, stack: BackupConfig | null): boolean =>
   (stack?.schedule ?? app?.schedule) === 'never';
@@ -47,15 +58,14 @@ export const isOptedOut = (app: Backup | null, stack: BackupConfig | null): bool
  * is left out of the result.
  */
 export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
-  const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
   const drill = stack?.drill ?? (stack?.schedule === 'never' ? undefined : app?.drill);
   const all = {
     ...app,
     ...stack,
     ...(isOptedOut(app, stack) && { schedule: undefined }),
     drill: drill?.schedule === 'never' ? undefined : drill,
-    quiesce: merged('quiesce'),
-    exclude: merged('exclude'),
+    quiesce: mergeQuiesce(app, stack),
+    exclude: (app?.exclude ?? stack?.exclude) && { ...app?.exclude, ...stack?.exclude },
     // An archive without the app's dump is not restorable.
     ...(hasDumpJobs(app) || app?.databases ? { volumes: app?.volumes } : {}),
   };
@@ -111,8 +121,8 @@ export function checkBackupReferences(
             place: place([list, index]),
           });
   if (known.services !== null)
-    for (const service of Object.keys(backup.quiesce ?? {}))
-      if (!known.services.includes(service))
+    for (const service of Object.keys(getQuiesceSettings(backup)))
+      if (service !== '*' && !known.services.includes(service))
         diagnostics.push({
           severity: 'error',
           code: 'SERVICE_UNKNOWN',

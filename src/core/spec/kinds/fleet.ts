@@ -1,7 +1,7 @@
 // The schema of fleet.yaml: stack discovery, defaults, variables, nodes and groups for the whole repository.
 import { type Static, Type } from 'typebox';
 import { documentHeader, Glob, Identifier, mapOf, Name, Plain, scheduleOf, strict } from './common.ts';
-import { BackupSettings, stackSettingFields } from './stack.ts';
+import { AutoQuiesce, BackupSettings, stackSettingFields } from './stack.ts';
 
 const FleetNode = Type.Object(
   {
@@ -14,7 +14,12 @@ const FleetNode = Type.Object(
 );
 
 const BackupDefaults = Type.Object(
-  { schedule: scheduleOf('back up'), keep: BackupSettings.properties.keep, drill: BackupSettings.properties.drill },
+  {
+    schedule: scheduleOf('back up'),
+    quiesce: Type.Optional(AutoQuiesce),
+    keep: BackupSettings.properties.keep,
+    drill: BackupSettings.properties.drill,
+  },
   { ...strict, description: 'the backups of each stack that has data and no `backup.schedule` of its own' },
 );
 

@@ -107,6 +107,21 @@ const VolumeGlob = Type.String({
 
 export const QUIESCE = ['stop', 'pause', 'none'] as const;
 
+export const AutoQuiesce = Type.Literal('auto', {
+  description: '`auto`: a backup stops a service only if its data changes while it is copied',
+});
+
+const QuiesceByService = Type.Unsafe<Record<string, (typeof QUIESCE)[number] | 'auto'>>({
+  type: 'object',
+  propertyNames: Type.String({
+    pattern: '^(?!__proto__$)(?:[A-Za-z0-9._-]{1,255}|\\*)$',
+    description: 'the name of a service, or `*` for the unlisted ones',
+  }),
+  properties: { '*': AutoQuiesce },
+  additionalProperties: oneOf([...QUIESCE, 'auto'], { description: '`stop`, `pause`, `none` or `auto`' }),
+  description: 'a map of services to how they are quiesced',
+});
+
 const PathGlob = Type.String({
   pattern: '^(?!/)(?!(?:.*/)?\\.\\.(?:/|$))[^\\\\\\u0000-\\u001f]{1,500}$',
   description:
@@ -157,11 +172,10 @@ export const BackupSettings = Type.Object(
     dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
     restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
     quiesce: Type.Optional(
-      mapOf(
-        Service,
-        oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
-        'a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
-      ),
+      Type.Union([AutoQuiesce, QuiesceByService], {
+        description:
+          '`auto`, which stops a service only if its data changes while it is copied, or a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
+      }),
     ),
     volumes: Type.Optional(
       Type.Object(

@@ -56,6 +56,11 @@ describe('backup.yaml', () => {
     expect({ drill, schedule }).toEqual(expected);
   });
 
+  it("keeps its own services' modes under a stack's `quiesce: auto`", () => {
+    const { quiesce } = mergeBackupSettings(backup('quiesce: { db: none }'), backup('quiesce: auto'));
+    expect(quiesce).toEqual({ db: 'none', '*': 'auto' });
+  });
+
   it('is parsed with all its keys', () => {
     expect(backup(FULL_CONFIG)).toMatchObject({
       quiesce: { web: 'pause' },
@@ -65,7 +70,9 @@ describe('backup.yaml', () => {
   });
 
   it.each([
-    ['quiesce: { db: halt }', 'expected one of stop, pause, none'],
+    ['quiesce: { db: halt }', 'expected one of stop, pause, none, auto'],
+    ['quiesce: { "*": none }', 'auto'],
+    ['quiesce: stop', '`auto`'],
     ['dump: [dump-db, dump-db]', 'duplicate'],
     ['restore: []', 'number of entries'],
     ['keep: {}', 'number of entries'],
