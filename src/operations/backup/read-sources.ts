@@ -16,6 +16,7 @@ import type {
   StagedPayload,
   StagePayloadOptions,
 } from '../../ports/payloads.ts';
+import type { TreeCapture, TreeFacts } from '../../ports/trees.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { ReusablePayload } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
@@ -40,6 +41,11 @@ export interface SourceToRead {
   /** Whether `store` wants an uncompressed tar. */
   readonly plain: boolean;
   store(reading: PayloadReading): Promise<PayloadRecord>;
+  /** Set if restic should walk the data. If `open` names an obstacle, `store` gets a tar instead. */
+  readonly tree?: {
+    open(signal: AbortSignal): Promise<TreeCapture | { readonly obstacle: string }>;
+    record(facts: TreeFacts): Promise<PayloadRecord>;
+  };
 }
 
 export interface ReadSourcesInput extends TransferListeners {
