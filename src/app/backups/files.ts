@@ -14,6 +14,7 @@ import {
 import { describeKilledWriters, describeLiveData } from '../../core/archive/partial.ts';
 import { normalizeArchivePath } from '../../core/archive/safe-path.ts';
 import type { TarEntry, TarEntryType } from '../../core/archive/tar-listing.ts';
+import { describeDumpDanger } from '../../core/databases/dump-warning.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
@@ -158,11 +159,19 @@ export async function extractArchivedFiles(
     for (const root of selected) await addRoot(ctx, selection, root, extraction, toRelative, call.signal);
     const result = extraction.commit();
     if (result.paths.length + result.skipped.length === 0) throw selection.notFound();
+    warnAboutDumps(selection, call);
     return { id, ...result };
   } catch (error) {
     throw await explainFailure(selection, error, call.signal);
   } finally {
     extraction?.close();
+  }
+}
+
+function warnAboutDumps({ id, manifest: { stack, databases = [] }, selected }: Selection, { note }: Call): void {
+  for (const { path, payload } of selected) {
+    const database = databases.find(({ service }) => payload?.kind === 'dump' && payload.name === service);
+    if (database) for (const line of describeDumpDanger(path, database.kind, { id, stack })) note(line);
   }
 }
 
