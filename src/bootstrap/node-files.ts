@@ -7,6 +7,7 @@ import { createLayoutReader, type EngineLayout } from '../adapters/docker/engine
 import { FileSystemProbe } from '../adapters/docker/file-system-probe.ts';
 import { HelperContainers } from '../adapters/docker/helper/helper-containers.ts';
 import { HelperImage } from '../adapters/docker/helper/helper-image.ts';
+import { createPortRelay } from '../adapters/docker/helper/port-relay.ts';
 import { LocalHostFiles } from '../adapters/files/host-files.ts';
 import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../adapters/files/project-folder.ts';
@@ -24,7 +25,7 @@ import type { DependencyOptions } from './options.ts';
 const LIMITS = { deadlineMs: 30_000, maxBytes: 4 * 1024 * 1024, maxSockets: 8 };
 
 export interface NodeFiles {
-  readonly ports: Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles' | 'sharesFileSystem'>;
+  readonly ports: Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles' | 'sharesFileSystem' | 'relay'>;
   readonly helpers: HelperContainers;
   readonly disk: EngineDisk;
   readLayout(): Promise<EngineLayout>;
@@ -83,6 +84,7 @@ export function openNodeFiles(
         nodeOverlay,
       }),
       sharesFileSystem: () => probe.isShared(),
+      relay: createPortRelay(client, image, OWNER),
     },
     helpers,
     async close() {

@@ -5,6 +5,7 @@ import type { HostFiles } from './host-files.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { Payloads } from './payloads.ts';
 import type { PlaintextFiles } from './plaintext-files.ts';
+import type { PortRelay } from './port-relay.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface NodePorts {
@@ -18,6 +19,8 @@ export interface NodePorts {
   readonly jobs: JobRunner;
   /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
+  /** Reaches the ports of an opened backup. Absent if the engine is simulated. */
+  readonly relay?: PortRelay;
   /**
    * Whether the engine resolves bind sources in the controller's file system. If not, this host's files, disks and
    * ports say nothing about the node. The result is cached. Throws the engine's error if it cannot tell.

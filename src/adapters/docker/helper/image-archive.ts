@@ -12,6 +12,9 @@ export const HELPER_PROGRAMS = [
   ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'sleep', 'stat', 'sync', 'test', 'timeout'],
 ] as const;
 
+/** Only the ports of an opened backup need bash, so a controller without it still gets an image. */
+const OPTIONAL_PROGRAMS = ['bash'] as const;
+
 /** The other programs may also be those of uutils. */
 export const GNU_PROGRAMS = ['tar', 'find', 'cp'] as const;
 
@@ -33,6 +36,10 @@ export interface ImageArchive {
 export async function buildImageArchive(run: Programs['run']): Promise<ImageArchive> {
   if (process.platform !== 'linux') throw new Error('the controller does not run Linux');
   const programs = new Map<string, string>(HELPER_PROGRAMS.map((name) => [name, findProgram(name)]));
+  for (const name of OPTIONAL_PROGRAMS) {
+    const path = locateProgram(name);
+    if (path !== undefined) programs.set(name, path);
+  }
   const readOutput = (program: string, args: readonly string[]): Promise<string> =>
     run({
       program,
@@ -68,17 +75,21 @@ export async function buildImageArchive(run: Programs['run']): Promise<ImageArch
 }
 
 function findProgram(name: string): string {
+  const path = locateProgram(name);
+  if (path === undefined) throw new Error(`the controller has no \`${name}\``);
+  return path;
+}
+
+function locateProgram(name: string): string | undefined {
   const folders = [
     '/usr/bin',
     '/bin',
     ...(process.env['PATH'] ?? '').split(':').filter((folder) => isAbsolute(folder)),
   ];
   // Where uutils is the default, Ubuntu keeps the GNU programs under names such as `gnustat`.
-  const path = folders
+  return folders
     .flatMap((folder) => [join(folder, `gnu${name}`), join(folder, name)])
     .find((candidate) => existsSync(candidate));
-  if (path === undefined) throw new Error(`the controller has no \`${name}\``);
-  return path;
 }
 
 /** uutils is one large program with many names, so it is packed only once. */

@@ -1,0 +1,195 @@
+// Relays TCP connections over the Engine API, through a helper container in the network namespace of their target. The
+// helper listens on no port, so the target cannot use it. It removes itself when its connection to this process closes.
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { type Duplex, Writable } from 'node:stream';
+import { Fault, getErrorMessage, ignoreFault } from '../../../core/fault.ts';
+import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
+import type { ApiClient } from '../api/client.ts';
+import { createExec } from '../exec.ts';
+import { connectTerminal } from '../jobs/terminal.ts';
+import type { HelperImage } from './helper-image.ts';
+import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './temporary-container.ts';
+
+const LOOPBACK = '127.0.0.1';
+/** Each connection costs three processes on the node. */
+const MAX_CONNECTIONS = 256;
+/** Ends a helper whose connection was lost without the node noticing. The next connection starts another one. */
+const MAX_LIFETIME_SECONDS = 24 * 60 * 60;
+const REMOVE_TIMEOUT_MS = 5_000;
+const NOBODY = '65534:65534';
+
+/**
+ * The arguments are a port and the addresses to try. The script writes to standard error only if none accepts. bash cannot
+ * close one direction of a socket, so the server gets some time to answer after the client has finished.
+ */
+const RELAY_SCRIPT = `port=$1; shift
+for address; do
+  { exec 3<>"/dev/tcp/$address/$port"; } 2>/dev/null || continue
+  { cat; kill -0 $$ && sleep 10 && kill $$; } <&0 >&3 2>/dev/null &
+  exec cat <&3 2>/dev/null
+done
+echo refused >&2`;
+
+interface Inspected {
+  readonly State: { readonly Running: boolean; readonly StartedAt: string };
+  readonly HostConfig: { readonly NetworkMode: string };
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, { readonly IPAddress: string }>> | null };
+}
+
+/** `owner` identifies this process, so that a helper that it created and never started is removed later. */
+export const createPortRelay = (client: ApiClient, image: HelperImage, owner: string): PortRelay => ({
+  listen: listenOnLoopback,
+  open: (containerId, signal) => openRelay({ client, image, owner }, containerId, signal),
+});
+
+async function listenOnLoopback(port: number, onConnection: (connection: Duplex) => void): Promise<LoopbackListener> {
+  const connections = new Set<Socket>();
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (connection) => {
+    connections.add(connection);
+    // A client that resets its connection only ends that connection.
+    connection.on('error', () => {}).once('close', () => connections.delete(connection));
+    onConnection(connection);
+  });
+  server.maxConnections = MAX_CONNECTIONS;
+  await once(server.listen(port, LOOPBACK), 'listening').catch((cause: unknown) => {
+    throw new Fault('PORT_TAKEN', `cannot listen on ${LOOPBACK}:${port}: ${getErrorMessage(cause)}`, {
+      data: { cure: 'choose another local port, or leave it out to get a free one' },
+      cause,
+    });
+  });
+  // A failed accept, as without file descriptors, loses one connection.
+  server.on('error', () => {});
+  return {
+    address: `${LOOPBACK}:${(server.address() as AddressInfo).port}`,
+    close() {
+      server.close();
+      for (const connection of connections) connection.destroy();
+    },
+  };
+}
+
+async function inspectRunning(client: ApiClient, id: string, signal: AbortSignal): Promise<Inspected> {
+  const request = { method: 'GET', path: `/containers/${encodeURIComponent(id)}/json`, accept: [404], signal } as const;
+  const inspected = await client.json<Inspected | { readonly State?: undefined }>(request);
+  if (!inspected.State?.Running) throw new Fault('NOT_FOUND', `container ${id.slice(0, 12)} is not running`);
+  return inspected;
+}
+
+/**
+ * A published port leads to the container's own address, so that comes first: some servers listen only there, and
+ * PostgreSQL asks for no password on loopback.
+ */
+async function listAddresses(client: ApiClient, target: Inspected, signal: AbortSignal): Promise<readonly string[]> {
+  const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
+  const { Networks } = (parent ? await inspectRunning(client, parent, signal) : target).NetworkSettings;
+  return [...Object.values(Networks ?? {}).flatMap(({ IPAddress }) => IPAddress || []), LOOPBACK];
+}
+
+async function openRelay(
+  { client, image, owner }: { readonly client: ApiClient; readonly image: HelperImage; readonly owner: string },
+  containerId: string,
+  signal: AbortSignal,
+): Promise<ContainerRelay> {
+  const target = await inspectRunning(client, containerId, signal);
+  const addresses = await listAddresses(client, target, signal);
+  const name = `windlass-relay-${randomUUID()}`;
+  const path = `/containers/${name}`;
+  const closed = new AbortController();
+  const lifetime = AbortSignal.any([signal, closed.signal]);
+  const close = async (): Promise<void> => {
+    closed.abort();
+    await removeHelper(client, name, AbortSignal.timeout(REMOVE_TIMEOUT_MS)).catch(ignoreFault);
+  };
+  try {
+    const body = buildCreateRequest(await image.ensure(), containerId, owner);
+    await client.send({ method: 'POST', path: '/containers/create', query: { name }, body });
+    const query = { stream: true, stdin: true, stdout: true };
+    const lifeline = await client.stream({ method: 'POST', path: `${path}/attach`, query, signal: lifetime });
+    lifeline
+      .on('error', () => {})
+      .once('close', () => closed.abort())
+      .resume();
+    await client.send({ method: 'POST', path: `${path}/start`, signal });
+  } catch (error) {
+    await close();
+    const lacksBash = error instanceof Fault && /executable file not found/i.test(error.message);
+    if (!lacksBash) throw error;
+    throw image.createFault(
+      `${image.isConfigured ? 'it' : "the controller's host"} has no \`bash\`, which relays ports`,
+    );
+  }
+  return {
+    async isUsable() {
+      // A restarted container has a new network namespace.
+      const current = await inspectRunning(client, containerId, lifetime).catch(ignoreFault);
+      return current?.State.StartedAt === target.State.StartedAt;
+    },
+    connect: (port, connection) => relayConnection(client, name, [String(port), ...addresses], connection, lifetime),
+    close,
+  };
+}
+
+async function relayConnection(
+  client: ApiClient,
+  helper: string,
+  args: readonly string[],
+  connection: Duplex,
+  lifetime: AbortSignal,
+): Promise<boolean> {
+  const command = ['bash', '-c', RELAY_SCRIPT, 'relay', ...args];
+  const id = await createExec(client, helper, {
+    command,
+    user: '',
+    environment: [],
+    privileged: false,
+    hasInput: true,
+  });
+  const gone = new AbortController();
+  const signal = AbortSignal.any([lifetime, gone.signal]);
+  const socket = await client.hijack({ method: 'POST', path: `/exec/${id}/start`, body: { Tty: false } });
+  if (connection.destroyed) gone.abort();
+  connection.once('close', () => gone.abort());
+  let isRefused = false;
+  const stderr = new Writable({
+    write(_chunk, _encoding, done) {
+      isRefused = true;
+      done();
+    },
+  });
+  try {
+    await connectTerminal(client, `/exec/${id}`, socket, { stdin: connection, stdout: connection, stderr }, signal);
+  } catch (error) {
+    if (!connection.destroyed) throw error;
+  } finally {
+    socket.destroy();
+  }
+  return !isRefused;
+}
+
+function buildCreateRequest(image: string, containerId: string, owner: string): unknown {
+  return {
+    Image: image,
+    // `read` ends with the connection. As process 1, bash also reaps what the relayed connections leave behind.
+    Entrypoint: ['bash', '-c', `read -r -t ${MAX_LIFETIME_SECONDS}`],
+    Cmd: [],
+    Env: ['LC_ALL=C'],
+    User: NOBODY,
+    WorkingDir: '/',
+    StopSignal: 'SIGKILL',
+    OpenStdin: true,
+    StdinOnce: true,
+    AttachStdin: true,
+    Healthcheck: { Test: ['NONE'] },
+    Labels: { [helperLabel]: FILES_HELPER, [helperOwnerLabel]: owner },
+    HostConfig: {
+      AutoRemove: true,
+      NetworkMode: `container:${containerId}`,
+      ReadonlyRootfs: true,
+      LogConfig: { Type: 'none' },
+      SecurityOpt: ['no-new-privileges'],
+      CapDrop: ['ALL'],
+    },
+  };
+}
