@@ -147,6 +147,7 @@ function describeFailure(
 
 /** A command that resolves nothing does not know the secret values, so it could not redact them. */
 function withoutExactValues(applied: Applied | null): Applied | null {
-  const services = applied?.desired.services.map(({ exact: _exact, ...service }) => service) ?? [];
+  const services =
+    applied?.desired.services.map(({ exact: _exact, unlabelledHash: _hash, ...service }) => service) ?? [];
   return applied && { ...applied, desired: { ...applied.desired, services } };
 }

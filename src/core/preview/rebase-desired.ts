@@ -2,6 +2,7 @@
 // one are both resolved with placeholders. What is equal in the two is taken from the stored state of the earlier one,
 // which was resolved with the real values.
 import { digestDesired } from '../render/desired-digest.ts';
+import { getUnlabelledHash } from '../render/unlabelled-hash.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { DesiredSwarm } from '../swarm/desired.ts';
 
@@ -64,6 +65,7 @@ export const withUnknownHash = (service: DesiredService): DesiredService => ({
   hash: UNKNOWN,
   definition: service.definition && UNKNOWN,
   digest: UNKNOWN,
+  unlabelledHash: UNKNOWN,
   otherHashes: [],
 });
 
@@ -112,7 +114,8 @@ function rebaseService(versions: Versions<DesiredService>, { deployed }: RebaseF
       : proposed.ports.map((port) => real.ports[baseline.ports.findIndex((other) => isEqual(other, port))] ?? port),
   };
   const isSame = proposed.hash === baseline.hash && proposed.definition === baseline.definition;
-  if (!isSame) return withUnknownHash(rebased);
+  const isRelabelled = getUnlabelledHash(proposed) === getUnlabelledHash(baseline);
+  if (!isSame) return { ...withUnknownHash(rebased), ...(isRelabelled && { unlabelledHash: getUnlabelledHash(real) }) };
   return { ...rebased, digest: real.digest, otherHashes: real.otherHashes } as DesiredService;
 }
 

@@ -25,6 +25,7 @@ import { parseRawJson } from './raw-json.ts';
 import { STORED_AS_DIGEST } from './secrets/secret-names.ts';
 import { findSecretValues, maskValue } from './secrets/secret-values.ts';
 import { findTokens } from './secrets/token.ts';
+import { hashWithoutLabels } from './unlabelled-hash.ts';
 
 const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
 
@@ -140,6 +141,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
   const raw = parseRawJson(text);
   const hashes = hashRawProject(raw);
   const laterHashes = hashRawProject(toLaterDialect(raw));
+  const unlabelledHashes = hashWithoutLabels(raw);
   const project = context.project;
   const secretValues = [...new Set([...findSecretValues(model), ...(context.secretValues ?? [])])].filter(
     (value) => value.length >= 4,
@@ -151,6 +153,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       const hash = hashes.services.get(name);
       if (!hash) throw new Error(`no hash for service ${name}`);
       const laterHash = laterHashes.services.get(name)?.hash ?? hash.hash;
+      const unlabelledHash = unlabelledHashes.get(name) ?? hash.hash;
       const labels: Record<string, string> = service.labels ?? {};
       const bases = context.inputs?.builds.get(name)?.bases ?? [];
       const fixed = context.inputs?.services.get(name)?.digest;
@@ -167,6 +170,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         name,
         hash: hash.hash,
         ...(laterHash === hash.hash ? {} : { otherHashes: [laterHash] }),
+        ...(unlabelledHash === hash.hash ? {} : { unlabelledHash }),
         definition: hash.needsIds ? (labels[LABELS.definition] ?? null) : null,
         parents: hash.parents,
         ...readExternalContainers(service),

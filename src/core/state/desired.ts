@@ -90,6 +90,12 @@ export interface DesiredService {
   readonly otherHashes?: readonly string[];
   /** The digest that the same definition had under an earlier Compose version. Read it with `getServiceDigest`. */
   readonly digest?: string;
+  /**
+   * What `hash` would be without the labels of the Compose file. Absent if it is the same, in older records and in all
+   * output.
+   * @hidden
+   */
+  readonly unlabelledHash?: string;
   /** In a restored revision that names anonymous volumes, the digest of the definition without those names. */
   readonly declaredDigest?: string;
   /**

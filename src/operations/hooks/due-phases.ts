@@ -1,6 +1,6 @@
 // Works out which hook phases a deploy still has to run, and previews their actions.
 
-import { describeAction, flattenActions, type HookAction, isHttpAction } from '../../core/hook/action.ts';
+import { describeAction, type HookAction } from '../../core/hook/action.ts';
 import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
 import { NO_SAFEGUARDS, type Safeguards } from '../../core/hook/safeguards.ts';
@@ -9,12 +9,12 @@ import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
-import type { Desired } from '../../core/state/desired.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { computeHooksDigest, digestPhase } from './hooks-digest.ts';
+import { isHarmlessUpdate } from './harmless-update.ts';
+import { digestPhase } from './hooks-digest.ts';
 
 /** The stored attempt's progress counts only if it was for the same desired state. */
 function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null): DeployFacts {
@@ -64,40 +64,9 @@ export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null
 export const findDueSafeguards = (evaluated: EvaluatedStack, attempt: Attempt | null): Safeguards =>
   evaluated.safeguards &&
   findDuePhases(evaluated, attempt).before.includes('pre_update') &&
-  !isReload(evaluated, attempt)
+  !isHarmlessUpdate(evaluated, attempt)
     ? evaluated.safeguards
     : NO_SAFEGUARDS;
-
-/** Whether the update only hands new files to containers that keep running, and its hooks have nothing new to run. */
-function isReload(
-  { stack, snapshot, applied, resolved, diff, images }: EvaluatedStack,
-  attempt: Attempt | null,
-): boolean {
-  if (!applied || attempt?.touched || hasImageUpdates(images)) return false;
-  if (diff.changes.some(({ repair }) => repair !== 'signal')) return false;
-  const commands = (['pre_update', 'post_update', 'post_deployed'] as const)
-    .flatMap((phase) => flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
-    .filter((action) => (action.kind === 'job' || action.kind === 'exec') && !isHttpAction(action));
-  // A hook may read a file that its service ignores, such as a migration.
-  const reloads = commands.length > 0 ? ['signal'] : ['signal', 'ignore'];
-  const describe = ({ services, owners }: Desired): string =>
-    JSON.stringify([
-      owners,
-      services.map(({ hash, digest = hash, build, mounts }) => [
-        digest,
-        build?.digest,
-        mounts.filter(({ onChange }) => !reloads.includes(onChange.kind)),
-      ]),
-    ]);
-  if (describe(applied.desired) !== describe(resolved.desired)) return false;
-  const hasOwnInputs = (action: HookAction): boolean => {
-    if (action.kind !== 'job' || action.job.context !== 'container') return false;
-    const { service, volumes } = action.job;
-    const isUnplanned = service !== null && !resolved.desired.services.some(({ name }) => name === service);
-    return isUnplanned || volumes?.some((volume) => volume.startsWith('.')) === true;
-  };
-  return commands.length === 0 || (applied.hooks === computeHooksDigest(stack) && !commands.some(hasOwnInputs));
-}
 
 /** Throws InvalidStack if a job or one of its templates is invalid. */
 export function renderPhaseActions(

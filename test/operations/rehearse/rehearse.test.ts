@@ -278,6 +278,21 @@ describe('the gate', () => {
     expect(listRuns(world, 'rehearsal')).toHaveLength(count);
   });
 
+  const LABELLED = '    labels: { title: one }\n';
+  it.each([
+    ['a first label', 0, '', { service: LABELLED }],
+    ['a label', 0, LABELLED, { service: LABELLED.replace('one', 'two') }],
+    ['a label and a variable', 1, LABELLED, { version: 2 }],
+    ['a label and a job', 1, LABELLED, { script: 'echo other' }],
+    ['a label, with a tag that is pulled again', 1, '', { service: `    pull_policy: always\n${LABELLED}` }],
+  ])('for a change of %s, rehearses %i times', async (_what, count, service, change) => {
+    const world = await deployFirst({ settings: GATE, service });
+    world.sim.world.publish('windlass-test/busybox:1', '2');
+    world.sim.source.push(declare({ settings: GATE, ...change }));
+    expect(await apply(world)).toBeNull();
+    expect(listRuns(world, 'rehearsal')).toHaveLength(count);
+  });
+
   it('holds an update that cannot be rehearsed, unless the action may fail', async () => {
     const world = await deployFirst({ settings: GATE });
     world.disks.volumes = { id: 'one', path: '/docker', freeBytes: 1 };

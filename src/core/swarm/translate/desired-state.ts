@@ -1,10 +1,11 @@
 // Turns the desired state that was built for Compose into that of a Swarm stack.
 import type { ComposeProject, ComposeService } from '../../compose/project.ts';
 import { digestParts } from '../../render/content-digests.ts';
+import { isInputLabel } from '../../render/unlabelled-hash.ts';
 import type { Desired, DesiredService } from '../../state/desired.ts';
 import type { DesiredSwarmFile, SwarmModel } from '../desired.ts';
 import { type Masking, maskSpec } from '../mask-spec.ts';
-import type { ServiceSpec } from '../objects.ts';
+import type { Labels, ServiceSpec } from '../objects.ts';
 import { getNetworkName, listUsedNetworks, translateNetworks, translatePorts } from './networks.ts';
 
 export interface TranslatedStack {
@@ -41,19 +42,33 @@ export function toSwarmDesired(desired: Desired, translated: TranslatedStack, ma
   };
 }
 
+function withoutLabels(spec: ServiceSpec): ServiceSpec {
+  const strip = (labels: Labels = {}): Labels =>
+    Object.fromEntries(Object.entries(labels).filter(([key]) => isInputLabel(key)));
+  const { ContainerSpec } = spec.TaskTemplate;
+  return {
+    ...spec,
+    Labels: strip(spec.Labels),
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Labels: strip(ContainerSpec.Labels) } },
+  };
+}
+
 function describeService(
-  { otherHashes: _hashes, strangers: _strangers, ...service }: DesiredService,
+  { otherHashes: _hashes, unlabelledHash: _hash, strangers: _strangers, ...service }: DesiredService,
   definition: ComposeService,
   spec: ServiceSpec,
   salt: string,
 ): DesiredService {
   const { Mode, TaskTemplate } = spec;
   const unscaled = Mode?.Replicated ? { ...spec, Mode: { Replicated: {} } } : spec;
+  const hash = digestParts(salt, JSON.stringify(unscaled));
+  const unlabelledHash = digestParts(salt, JSON.stringify(withoutLabels(unscaled)));
   const isJob = Boolean(Mode?.ReplicatedJob ?? Mode?.GlobalJob);
   const alwaysRestarts = (TaskTemplate.RestartPolicy?.Condition ?? 'any') === 'any';
   return {
     ...service,
-    hash: digestParts(salt, JSON.stringify(unscaled)),
+    hash,
+    ...(unlabelledHash === hash ? {} : { unlabelledHash }),
     definition: null,
     parents: [],
     pullPolicy: 'missing',
