@@ -1,6 +1,7 @@
 // Reads a volume or folder as a tar stream, and restores such a stream into a new target, which it then verifies.
 // An incomplete read fails, and a live volume is never written to.
 import type { PayloadRecord } from '../core/archive/payload.ts';
+import type { PayloadPart } from '../core/archive/payload-part.ts';
 import type { DataLocation, DataMover } from './data-mover.ts';
 
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
@@ -104,6 +105,8 @@ export interface WritePayloadOptions {
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
     Partial<Pick<PayloadRecord, 'format' | 'ownerBase' | 'way'>>;
+  /** Restores only this part. The blob is still checked as a whole. */
+  readonly part?: PayloadPart | undefined;
   /**
    * Called before the target is filled, and before a failed write removes it. It throws if another process may have
    * created its own target of that name since, which is then left alone.

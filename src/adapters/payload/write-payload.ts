@@ -8,12 +8,14 @@ import {
   planRootlessShifts,
 } from '../../core/archive/owner-shift.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { createPartFilter } from '../../core/archive/payload-part.ts';
 import type { TarEntry, TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
 import { toAbortFault } from '../docker/api/client.ts';
 import { mapPayloadError } from './payload-errors.ts';
 import { fingerprintTar, isSameTree, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
+import { filterTar } from './tar-filter.ts';
 import { createEntryValidator, decodeBlob } from './tar-validation.ts';
 import {
   describePayloadLocation,
@@ -123,10 +125,13 @@ function rejectTrustedAttributes({ attributes }: TarEntry): void {
   if (attributes.some(([name]) => name.startsWith('xattr.trusted.'))) throw new TrustedAttributeFound();
 }
 
-/** Passes the validated tar to `consume`. Throws unless the whole blob matches the manifest. */
+/**
+ * Passes the validated tar, or its selected part, to `consume`, and returns the fingerprint of that. Throws unless the
+ * whole blob matches the manifest.
+ */
 async function readBlob(
   open: OpenBlob,
-  { signal, expected, onProgress }: WritePayloadOptions,
+  { signal, expected, part, onProgress }: WritePayloadOptions,
   pass: 'checking' | 'writing',
   consume: (tar: AsyncIterable<Buffer>) => Promise<void> = async () => {},
   onEntry?: (entry: TarEntry) => void,
@@ -154,7 +159,8 @@ async function readBlob(
     assertMatchesRecord(found, hash.digest('hex'), expected);
     fingerprint = found;
   }
-  const tar = check();
+  const selected = part && new TarFingerprinter();
+  const tar = part && selected ? selected.through(filterTar(check(), createPartFilter(part))) : check();
   try {
     // tar may exit at the end marker. The consumer therefore cannot close the stream, whose rest is checked too.
     await consume({ [Symbol.asyncIterator]: () => ({ next: () => tar.next() }) });
@@ -163,7 +169,7 @@ async function readBlob(
     await tar.return(undefined);
   }
   if (fingerprint === undefined) throw new Error('the transport ignored an error of the tar stream');
-  return fingerprint;
+  return selected?.end() ?? fingerprint;
 }
 
 function assertMatchesRecord(
