@@ -2,6 +2,7 @@
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import { findBuildDigest } from '../../core/images/pins.ts';
+import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
@@ -35,7 +36,11 @@ export const listExactImages = (desired: Desired, pins: ImagePins, index: Observ
 
 /** It leaves out the commit, so that the result of a pull request still holds after its merge. */
 export function computeRehearsalKey(update: EvaluatedStack, members: readonly Member[], index: ObservedIndex): string {
-  const { resolved, images, applied } = update;
+  const { resolved, images, applied, snapshot } = update;
+  const bulk = members.flatMap(({ stack }) => {
+    const declared = snapshot.fleet.stacks.get(stack);
+    return (declared && readBackupSettings(declared).bulk) ?? [];
+  });
   return digestParts(
     resolved.planDigest,
     digestDeployHooks(update),
@@ -45,6 +50,7 @@ export function computeRehearsalKey(update: EvaluatedStack, members: readonly Me
       members.map(({ archive }) => archive),
       applied?.desired.digest,
       applied?.imageIds,
+      ...bulk,
     ]),
   );
 }

@@ -21,6 +21,7 @@ import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { describeLeftOutFiles, mentionBulkData, withBulkData } from '../restore/drill/bulk-data.ts';
 import { recordAnonymousVolumes } from '../restore/drill/clean-up.ts';
 import {
   archiveStatelessNeighbours,
@@ -116,6 +117,9 @@ export class Trial {
     this.#gaps = listGaps(planned, member.manifest);
 
     this.#step = 'restore';
+    const members = await withBulkData(ctx.deps, this.#members, planned.snapshot.fleet.stacks, null, signal);
+    this.#members = members;
+    this.#gaps = [...this.#gaps, ...members.flatMap(({ bulk }) => bulk.map(describeLeftOutFiles))];
     const { vault, followLive } = createRehearsalVault(ctx.deps, stack, this.#copy);
     const contexts = this.#openContexts(vault);
     const { isolated } = contexts;
@@ -285,8 +289,10 @@ export class Trial {
     const named = verdict.message
       .replaceAll(` of ${this.#copy} `, ' ')
       .replaceAll(`upgrade ${this.#copy} `, `upgrade ${stack} `);
+    const mayLackFiles = fault && !isCircumstance(fault.code) && !STEPS_WITHOUT_DATA.includes(this.#step);
+    const hint = mayLackFiles ? mentionBulkData(this.#members.flatMap(({ bulk = [] }) => bulk)) : '';
     // The summary of a failure names its step.
-    const message = redact(verdict.outcome === 'failed' ? named.replace(`${this.#step} failed: `, '') : named);
+    const message = redact((verdict.outcome === 'failed' ? named.replace(`${this.#step} failed: `, '') : named) + hint);
     const result: Rehearsal = {
       stack,
       revision,
@@ -322,8 +328,10 @@ export class Trial {
           `the update was tried without services that depend on it: ${this.#clients.join(', ')}. ${explainIsolation(this.#taken)}`,
           'REHEARSAL_INCONCLUSIVE',
         );
+      const bulk = this.#members.flatMap(({ bulk = [] }) => bulk.map(({ label }) => label));
+      const limit = bulk.length > 0 ? `, without most files of ${bulk.join(', ')}` : '';
       if (this.#data === 'present')
-        return { outcome: 'passed', code: '', message: 'the update works on a copy of the data' };
+        return { outcome: 'passed', code: '', message: `the update works on a copy of the data${limit}` };
       const why =
         this.#data === 'never'
           ? 'the stack has never had any to back up'

@@ -1,6 +1,8 @@
 // Writes and verifies the archived data next to the live data, and removes these copies again.
 
 import { basename } from 'node:path';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import type { PayloadPart } from '../../core/archive/payload-part.ts';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -25,6 +27,8 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
     return found;
   };
+  const findPart = (payload: PayloadRecord): PayloadPart | undefined =>
+    journal.plan.parts?.find(({ kind, name }) => kind === payload.kind && name === payload.name)?.part;
   const write = async (host: Payloads, ...[open, into, options]: Parameters<Payloads['write']>) => {
     const label = into.kind === 'volume' ? `volume ${into.name}` : `folder ${basename(into.path)}`;
     const written = await journal.withProgress((report) =>
@@ -61,6 +65,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
       await write(payloads, open, volume, {
         signal,
         expected,
+        part: findPart(expected),
         assertOwnership: assertLeasesHeld,
       });
     }
@@ -81,7 +86,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
         requireArchiveTools(host).payloads,
         () => archives.store.readBlob(expected.blob.digest, signal),
         { kind: 'folder', path: staging, within: tree },
-        { signal, expected, assertOwnership: assertLeasesHeld },
+        { signal, expected, part: findPart(expected), assertOwnership: assertLeasesHeld },
       );
     await stagePath(journal, folder, expected, extract, signal);
     if (!folder.isFile) await restoreSealedIn(host, journal.plan.made, folder.path, path);

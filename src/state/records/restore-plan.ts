@@ -1,6 +1,7 @@
 // The plan of a restore. It is stored and hashed, so its properties must not change.
 
 import type { Manifest } from '../../core/archive/manifest.ts';
+import type { PayloadPart } from '../../core/archive/payload-part.ts';
 import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
@@ -39,7 +40,19 @@ export interface CurrentSecrets {
   readonly except: readonly string[];
 }
 
+/** A volume or folder of which an isolated copy gets only a part. */
+export interface PartialPayload {
+  /** The kind and name of the payload. */
+  readonly kind: string;
+  readonly name: string;
+  readonly part: PayloadPart;
+  /** The size of the part's files. */
+  readonly sizeBytes: number;
+}
+
 export interface RestoreRequest extends RestoreOverrides {
+  /** It counts only together with `enclosed`, so that no live stack can get incomplete data. */
+  readonly parts?: readonly PartialPayload[];
   readonly currentSecrets?: CurrentSecrets;
   readonly stack: string;
   /** Defaults to `stack`, which restores in place. */
@@ -133,6 +146,8 @@ export interface RestorePlan {
   readonly kept?: readonly KeptData[];
   /** The volumes that other stacks of the same recovery restore too, and may have created by then. */
   readonly jointVolumes?: readonly string[];
+  /** Present only for the copy of a drill or rehearsal. */
+  readonly parts?: readonly PartialPayload[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
   /** Absent unless a secret was rotated. */

@@ -147,6 +147,8 @@ export function defineStackScope(store: StateStore) {
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
     /** Newest first. */
     rehearsals: define<readonly StoredRehearsal[]>('rehearsals/', { clearOn: ['uninstall', 'purge'] }),
+    /** Counts the drills that restored a sample of `backup.bulk`, and so selects the next sample. */
+    drillRounds: define<number>('drill-round/', { clearOn: ['uninstall', 'purge'] }),
     lastDrills: define<LastDrill>('last-drill/'),
     lastPassedDrills: define<{ readonly archive: string; readonly atMs: number }>('last-verified/'),
   } as const;

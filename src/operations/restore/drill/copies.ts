@@ -23,6 +23,7 @@ import { deployForRestore, evaluateForRestore } from '../deploy-restored.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
+import type { BulkData } from './bulk-data.ts';
 import { cleanUpDrills, recordAnonymousVolumes } from './clean-up.ts';
 import { createDrillVault } from './drill-vault.ts';
 import { findIsolatedServices } from './isolation-failure.ts';
@@ -47,6 +48,8 @@ export interface Member {
   readonly manifest: Manifest;
   /** Set if no plug needs it, so that the stack's copy is tried even without it. */
   readonly neighbour?: Neighbour | undefined;
+  /** The data of which the copy gets only a part. By default it gets everything. */
+  readonly bulk?: readonly BulkData[];
 }
 
 const listProviders = ({ integrate }: Manifest): Record<string, string> =>
@@ -193,7 +196,7 @@ async function restoreCopy(
   { signal, note = () => {}, onTransfer }: CopyOptions,
 ): Promise<StartedCopy> {
   signal.throwIfAborted();
-  const { stack, archive, manifest } = member;
+  const { stack, archive, manifest, bulk: parts = [] } = member;
   const target = toCopyName(ctx, stack);
   note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
   const peers = running.filter((other) => other.stack.runtime === manifest.runtime);
@@ -204,7 +207,7 @@ async function restoreCopy(
     leftOut: [],
   };
   const sandbox = { ...encloseWith(ctx, listProviders(manifest)), imitation, ...(rehearsal && { rehearsal }) };
-  const request = { stack: manifest.stack, target, archive, safety: 'none', ...sandbox } as const;
+  const request = { stack: manifest.stack, target, archive, safety: 'none', parts, ...sandbox } as const;
   const planned = await planRestore(ctx, request, signal).catch((error: unknown) => {
     if (!(error instanceof Fault && error.code === 'IMAGE_MISSING' && hasLostImages(ctx.deps, manifest))) throw error;
     note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);

@@ -5,6 +5,7 @@ import { rankArchives } from '../../../core/archive/last-state.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
+import { isCircumstance } from '../../../core/status/circumstance.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { findLastRestore, toDataOrigin } from '../../../state/last-restore.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
@@ -16,7 +17,9 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withActivity } from '../../guards/with-activity.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { explainArchivedHooks } from './archived-hooks.ts';
+import { type BulkData, describeSample, mentionBulkData, withBulkData } from './bulk-data.ts';
 import {
   archiveStatelessNeighbours,
   type CopyOptions,
@@ -70,10 +73,11 @@ async function runDrill(
   const revision = deps.store.applied(stack)?.revision ?? '';
   const { id } = run.start({ operation: 'drill', trigger, revision, digest: '', hooks: [] });
   let archive = '';
+  let bulk: readonly BulkData[] = [];
   try {
     const neighbours = await findNeighbours(ctx, stack, signal);
     await archiveStatelessNeighbours(ctx, neighbours, signal);
-    const members = await listMembers(
+    const listed = await listMembers(
       deps,
       stack,
       (id) => (archive = id),
@@ -81,14 +85,22 @@ async function runDrill(
       neighbours,
       (name) => findRecoveryArchive(deps, name),
     );
+    const round = deps.state.stack.drillRounds.get(stack) ?? 0;
+    const members = await withBulkData(deps, listed, (await readCurrentFleet(ctx))?.fleet.stacks, round, signal);
+    bulk = members.flatMap((member) => member.bulk);
     const isolatedCtx = createIsolatedContext(ctx);
     const isolated: string[] = [];
     const purpose = { subjects: [], onIsolated: (services: readonly string[]) => void isolated.push(...services) };
     const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members, purpose }, options);
     const { manifest } = members.at(-1)!;
-    const counts = (manifest.databases ?? []).map(
-      ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
-    );
+    // A sample that could not be restored is tried again by the next drill.
+    if (bulk.length > 0) deps.state.stack.drillRounds.put(stack, round + 1);
+    const counts = [
+      ...(manifest.databases ?? []).map(
+        ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
+      ),
+      ...bulk.map(describeSample),
+    ];
     if (isolated.length > 0) {
       const message = [
         `the data was restored and matches the archive, but no service was checked: ${isolated.join(', ')} cannot run in isolation, without access to the host`,
@@ -119,12 +131,15 @@ async function runDrill(
     return recordResult(deps, run, { archive, code: '', ...result });
   } catch (error) {
     const fault = asFault(signal.aborted ? signal.reason : error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+    const message = fault.message + (isCircumstance(fault.code) ? '' : mentionBulkData(bulk));
     if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
       runUnfenced(() => run.finish('cancelled', fault.message));
-    else recordResult(deps, run, { archive, outcome: 'failed', code: fault.code, message: deps.redact(fault.message) });
+    else recordResult(deps, run, { archive, outcome: 'failed', code: fault.code, message: deps.redact(message) });
     // The hook logs of the copy are removed with it, so the command that reads them would fail.
     const { read, ...data } = fault.data;
-    throw read === undefined ? fault : new Fault(fault.code, fault.message, { data, cause: fault });
+    throw read === undefined && message === fault.message
+      ? fault
+      : new Fault(fault.code, message, { data, cause: fault });
   } finally {
     await removeCopies(ctx, options.note);
   }

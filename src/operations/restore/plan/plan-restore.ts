@@ -90,10 +90,15 @@ export async function planRestore(
   // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
   // vault only if it is needed: the stack being restored may be the vault server itself.
   if (manifest.vault.keys.length > 0 || (safety && usesVaultSecrets(deps, target))) await deps.vault?.check();
+  const parts = (request.enclosed && request.parts) ?? [];
+  const payloads = manifest.payloads.map((payload) => {
+    const partial = parts.find(({ kind, name }) => kind === payload.kind && name === payload.name);
+    return partial ? { ...payload, plainBytes: partial.sizeBytes } : payload;
+  });
   const stagingNeeds = await listStagingNeeds(
     nodeCtx,
     target,
-    listStagedData(manifest, placement?.volumeNodes),
+    listStagedData({ ...manifest, payloads }, placement?.volumeNodes),
     signal,
   );
   const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
@@ -277,6 +282,7 @@ export async function planRestore(
     }),
     ...(sharing?.kept.length ? { kept: sharing.kept } : {}),
     ...(sharing?.jointVolumes.length ? { jointVolumes: sharing.jointVolumes } : {}),
+    ...(parts.length > 0 && { parts }),
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),

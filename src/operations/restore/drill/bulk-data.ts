@@ -1,0 +1,102 @@
+// Decides what the copy of a drill or rehearsal gets of the data in `backup.bulk`, and says what it leaves out.
+import { posix } from 'node:path';
+import { BulkSelector, planSample } from '../../../core/archive/bulk-selection.ts';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { ignoreFault } from '../../../core/fault.ts';
+import { readBackupSettings } from '../../../core/plan/setting-changes.ts';
+import { type BackupDataSource, formatSourceGlob, listBulkFolders } from '../../../core/spec/backup-selection.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { stripGenerationPrefix } from '../../../state/data-generations.ts';
+import type { PartialPayload } from '../../../state/records/restore-plan.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
+
+/** What a copy has of one volume or folder. */
+export interface BulkData extends PartialPayload {
+  /** As `backup.bulk` would name it. */
+  readonly label: string;
+  readonly totalFiles: number;
+  readonly restoredFiles: number;
+}
+
+function toDataSource({ settings }: Dependencies, stack: LoadedStack, payload: PayloadRecord): BackupDataSource | null {
+  const { kind, file } = payload;
+  if (kind === 'dump' || kind === 'file' || file !== undefined) return null;
+  if (kind !== 'bind') return { kind, name: payload.name };
+  const name = stripGenerationPrefix(payload.name);
+  const path = posix.join(getTreeDir(settings.stateDir, stack.name), name);
+  return { kind, name, written: posix.relative(getProjectDir(settings.stateDir, stack), path) };
+}
+
+/** A snapshot of restic is only listed, but a tar has to be read. */
+async function selectBulkData(
+  deps: Dependencies,
+  stack: LoadedStack,
+  payloads: readonly PayloadRecord[],
+  round: number | null,
+  signal: AbortSignal,
+): Promise<readonly BulkData[]> {
+  const { store, files } = requireArchiveTools(deps).archives;
+  const settings = readBackupSettings(stack);
+  const selected: BulkData[] = [];
+  for (const payload of payloads) {
+    const { kind, name, format, entries, plainBytes, contentBytes = plainBytes } = payload;
+    const source = toDataSource(deps, stack, payload);
+    const folders = source ? listBulkFolders(settings, source) : [];
+    if (!source || folders.length === 0) continue;
+    const sample = round === null ? null : planSample(entries.count, contentBytes, round);
+    if (sample?.every === 1) continue;
+    const scan = async (selector: BulkSelector): Promise<BulkSelector> => {
+      if (format !== 'restic')
+        await files?.scan(store.readBlob(payload.blob.digest, signal), payload, (entry) => selector.add(entry));
+      else for await (const entry of store.trees?.list(payload, '', signal) ?? []) selector.add(entry);
+      return selector;
+    };
+    const first = await scan(new BulkSelector(folders, sample));
+    const { neededLate } = first;
+    const selection = (neededLate ? await scan(new BulkSelector(folders, sample, neededLate)) : first).finish();
+    const label = folders.map((folder) => formatSourceGlob(source) + (folder && `/${folder}`)).join(', ');
+    if (selection) selected.push({ kind, name, label, ...selection });
+  }
+  return selected;
+}
+
+/**
+ * Adds to each member of a drill or rehearsal what its copy gets. `stacks` have the settings. With a `round`, the copies
+ * also get that round's sample.
+ */
+export async function withBulkData<Member extends { readonly stack: string; readonly manifest: Manifest }>(
+  deps: Dependencies,
+  members: readonly Member[],
+  stacks: ReadonlyMap<string, LoadedStack> | undefined,
+  round: number | null,
+  signal: AbortSignal,
+): Promise<readonly (Member & { readonly bulk: readonly BulkData[] })[]> {
+  const completed = [];
+  for (const member of members) {
+    const stack = stacks?.get(member.stack);
+    const selecting = stack && selectBulkData(deps, stack, member.manifest.payloads, round, signal);
+    // A damaged archive of another stack must not end the run, and its restore reports the damage.
+    const bulk = (await (member === members.at(-1) ? selecting : selecting?.catch(ignoreFault))) ?? [];
+    const named = bulk.map((data) => ({ ...data, label: `${data.label} of stack ${member.stack}` }));
+    completed.push({ ...member, bulk: member === members.at(-1) ? bulk : named });
+  }
+  return completed;
+}
+
+const formatCount = (count: number): string => count.toLocaleString('en-US');
+
+/** Completes "not exercised". */
+export const describeLeftOutFiles = ({ label, totalFiles, restoredFiles }: BulkData): string =>
+  `${formatCount(totalFiles - restoredFiles)} of the ${formatCount(totalFiles)} files in ${label} are left out (\`backup.bulk\`)`;
+
+export const describeSample = ({ label, totalFiles, restoredFiles }: BulkData): string =>
+  `checked a rolling sample of ${formatCount(restoredFiles)} of the ${formatCount(totalFiles)} files in ${label}`;
+
+/** Returns what to add to the message of a failure, which the missing files may have caused. */
+export const mentionBulkData = (bulk: readonly BulkData[]): string =>
+  bulk.length === 0
+    ? ''
+    : `; the copy lacks most files of ${bulk.map(({ label }) => label).join(', ')}, so check whether \`backup.bulk\` leaves out too much`;
