@@ -290,6 +290,8 @@ function asConnectFault(error: Error, address: string, unknownFingerprint: strin
     return new Fault('ARCHIVE_DENIED', `authentication failed: ${address} rejected the SSH key or password`, {
       cause: error,
     });
+  if (/no passphrase given/.test(error.message))
+    return new Fault('ARCHIVE_DENIED', 'the SSH key of the archive store has a passphrase; give it in `passphrase`');
   if (/host key format|Cannot parse privateKey|passphrase/i.test(error.message))
     return new Fault(
       'ARCHIVE_DENIED',

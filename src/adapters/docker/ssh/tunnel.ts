@@ -34,7 +34,8 @@ export class SshTunnel {
     if (this.#ssh?.exit === null && existsSync(this.socketPath)) return;
     this.#ssh?.process.kill();
     const { node, keyFile } = this.#target;
-    const problem = keyFile === undefined ? null : await findKeyFileProblem(keyFile);
+    const hasAgent = Boolean(process.env['SSH_AUTH_SOCK']);
+    const problem = keyFile === undefined ? null : await findKeyFileProblem(keyFile, { hasAgent });
     if (problem !== null) throw new SshError('key-refused', `the key ${keyFile} (nodes.${node}.sshKeyFile) ${problem}`);
     this.#hasSetpriv ??= (await this.#tryCommand('setpriv', [...KILL_WITH_PARENT, 'true'])) === 0;
     this.#closed.signal.throwIfAborted();
