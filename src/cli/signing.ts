@@ -2,6 +2,7 @@
 
 import type { CloneAuthority } from '../app/clone/authority.ts';
 import type { CloneService, Signer } from '../app/clone/clone-service.ts';
+import { Fault } from '../core/fault.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import { formatInstant, parseInstant } from '../core/spec/kinds/request.ts';
 import { UsageError } from '../core/usage-error.ts';
@@ -26,16 +27,18 @@ const SIGNING_HELP = `
            git config user.signingkey FINGERPRINT
   help     only signed statements count; use a key that the policy lists for you`;
 
-/** Throws a UsageError that shows the required git configuration if git cannot sign. */
+/** Throws a UsageError that shows the required git configuration if there is no key, and SIGNING_FAILED for a locked one. */
 export async function requireSigner(
   service: CloneService,
   authority: Pick<CloneAuthority, 'signers'>,
+  { keepsConfiguredKey = false } = {},
 ): Promise<Signer> {
-  const signer = await service.identifySigner(authority);
-  const { format, hasKey } = signer.signing;
+  const signer = await service.identifySigner(authority, keepsConfiguredKey);
+  const { format, hasKey, problem } = signer.signing;
   if (format !== 'ssh' && format !== 'openpgp')
     throw new UsageError(`gpg.format is ${format}, but statements must be signed with SSH or OpenPGP${SIGNING_HELP}`);
   if (!hasKey) throw new UsageError(`git has no signing key configured in this clone${SIGNING_HELP}`);
+  if (problem !== undefined) throw new Fault('SIGNING_FAILED', problem);
   return signer;
 }
 

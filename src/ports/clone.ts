@@ -53,6 +53,16 @@ export interface SigningConfig {
   readonly hasKey: boolean;
   /** The key's fingerprint as signature verification reports it, or null if it is unknown before signing. */
   readonly fingerprint: string | null;
+  /** Set if the key is known to be unusable, for example because it is locked. */
+  readonly problem?: string;
+}
+
+/** The keys whose signatures count. */
+export interface WantedKeys {
+  /** Maps fingerprints to their owners. */
+  readonly principals: ReadonlyMap<string, string>;
+  /** Keeps git's configured key even if it is not among them. */
+  readonly keepsConfiguredKey: boolean;
 }
 
 export interface NewCommit {
@@ -110,7 +120,11 @@ export interface Clone {
    */
   statements(commit: string): Promise<readonly CloneObject[]>;
   object(oid: string): Promise<CloneObject | null>;
-  signing(): Promise<SigningConfig>;
+  /**
+   * Describes the key of later signatures. If git's key is not a wanted one, the operator's first SSH key that is wanted
+   * takes its place, for this clone and its views.
+   */
+  signing(wanted?: WantedKeys): Promise<SigningConfig>;
   /** Whether a branch with this name can be created. */
   canBranch(name: string): Promise<boolean>;
   /** Creates a file in the working tree. Throws CLONE_REFUSED if the path exists. */

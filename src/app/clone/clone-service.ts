@@ -129,8 +129,9 @@ export class CloneService {
     return readDeclaredVolumes(this.clone, commit, stack);
   }
 
-  async identifySigner({ signers }: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
-    const signing = await this.clone.signing();
+  /** Also chooses the key for later statements. See `Clone.signing`. */
+  async identifySigner({ signers }: Pick<CloneAuthority, 'signers'>, keepsConfiguredKey = false): Promise<Signer> {
+    const signing = await this.clone.signing({ principals: signers.principals, keepsConfiguredKey });
     return {
       signing,
       principal: signing.fingerprint === null ? null : (signers.principals.get(signing.fingerprint) ?? null),

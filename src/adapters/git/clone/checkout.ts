@@ -7,10 +7,11 @@ import type { Checkout } from '../../../core/init/checkout.ts';
 import { MAX_TEXT_BYTES } from '../../../core/spec/yaml.ts';
 import { isAbsent } from '../../files/errno.ts';
 import { run } from '../../process/run.ts';
+import { actAsOwner } from './owner.ts';
 import { openCloneGit } from './run-git.ts';
 
 export async function openCheckout(folder: string): Promise<Checkout> {
-  const git = openCloneGit({ folder: resolve(folder), run, env: process.env });
+  const git = openCloneGit(await actAsOwner({ folder: resolve(folder), run, env: process.env }));
   const listFiles = async (...args: string[]): Promise<string[]> => {
     const { stdout } = await git.readBytes(['ls-files', '-z', ...args]);
     return Buffer.from(stdout).toString().split('\0').slice(0, -1);
@@ -34,7 +35,7 @@ export async function openCheckout(folder: string): Promise<Checkout> {
     submoduleFiles: all.filter((path) => !oids.has(path)),
     links: staged.filter((entry) => entry.startsWith('120000 ')).map(getPath),
     untracked,
-    // Asking git would run the repository's filters, under sudo as root.
+    // Asking git would run the repository's filters.
     isEdited(this: Checkout, path) {
       const oid = oids.get(path);
       if (oid === undefined || this.links.includes(path) || typeof this.read(path) !== 'string') return false;

@@ -1,6 +1,6 @@
 // The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
-import { lstat, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { lstat, readFile, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type {
   Clone,
@@ -11,6 +11,8 @@ import type {
   FileChange,
   NewCommit,
   NewTag,
+  SigningConfig,
+  WantedKeys,
 } from '../../../ports/clone.ts';
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import type { StatusReader } from '../../../ports/status-ref.ts';
@@ -18,10 +20,12 @@ import { run } from '../../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
+import { createFile } from './create-file.ts';
+import { actAsOwner, findDotGit } from './owner.ts';
 import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
 import { openRemote } from './remote.ts';
 import { type CloneGit, type CloneOptions, openCloneGit, tailGitOutput, toCommitFault } from './run-git.ts';
-import { readSigningSetup } from './signing-key.ts';
+import { chooseSigningKey } from './signing-key.ts';
 import { writeCommit } from './write-commit.ts';
 
 const MAX_STATEMENTS = 20_000;
@@ -31,8 +35,10 @@ const TRAILER = '^Windlass-Type: ';
 const SIGNATURE_END = /\n-----END [A-Z ]+-----\s*$/;
 
 /** Throws CLONE_REFUSED if the folder is not in a git working tree. */
-export async function openClone({ folder, run, env }: CloneOptions): Promise<Clone> {
-  const git = openCloneGit({ folder, run, env });
+export async function openClone(options: CloneOptions): Promise<Clone> {
+  const { folder } = options;
+  const system = await actAsOwner(options);
+  const git = openCloneGit(system);
   const found = await git.tryRun([
     'rev-parse',
     '--show-toplevel',
@@ -42,7 +48,7 @@ export async function openClone({ folder, run, env }: CloneOptions): Promise<Clo
   ]);
   if (found.exitCode !== 0) {
     // Git can also reject an existing clone, for example one that another user owns.
-    if (await isInsideClone(folder))
+    if ((await findDotGit(folder)) !== null)
       throw new Fault('CLONE_REFUSED', `git cannot open the clone that contains ${folder}`, {
         data: { log: tailGitOutput(found.stderr) },
       });
@@ -54,17 +60,8 @@ export async function openClone({ folder, run, env }: CloneOptions): Promise<Clo
       'CLONE_REFUSED',
       `repositories with ${format} object ids are not supported; use a SHA-1 repository`,
     );
-  return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, openCloneGit({ folder: top, run, env }), {
-    run,
-    env,
-  });
-}
-
-async function isInsideClone(folder: string): Promise<boolean> {
-  for (let current = resolve(folder); ; current = dirname(current)) {
-    if ((await lstat(join(current, '.git')).catch(() => null)) !== null) return true;
-    if (dirname(current) === current) return false;
-  }
+  const atTop = { ...system, folder: top };
+  return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, openCloneGit(atTop), atTop);
 }
 
 /** Opens the clone that contains the current directory, with this process's environment. */
@@ -89,12 +86,12 @@ class GitClone implements Clone {
   readonly #gitDir: string;
   readonly #view: CloneLocation['view'];
   readonly #git: CloneGit;
-  readonly #system: Pick<CloneOptions, 'run' | 'env'>;
+  readonly #system: CloneOptions;
 
-  constructor(location: CloneLocation, git: CloneGit, system: Pick<CloneOptions, 'run' | 'env'>) {
+  constructor(location: CloneLocation, git: CloneGit, system: CloneOptions) {
     this.folder = location.folder;
     this.isShallow = location.isShallow;
-    this.status = createStatusReader({ folder: location.folder, ...system });
+    this.status = createStatusReader(system);
     this.#gitDir = location.gitDir;
     this.#view = location.view;
     this.#git = git;
@@ -109,7 +106,7 @@ class GitClone implements Clone {
   }
 
   remote(name?: string): Promise<CloneRemote | null> {
-    return openRemote(this.#git, { ...this.#system, folder: this.folder }, name);
+    return openRemote(this.#git, this.#system, name);
   }
 
   async head(): Promise<CloneHead> {
@@ -246,8 +243,8 @@ class GitClone implements Clone {
     return (await readObjects(this.#git, [oid])).find(isCommitOrTag) ?? null;
   }
 
-  signing() {
-    return readSigningSetup(this.#git, { ...this.#system, folder: this.folder });
+  signing(wanted?: WantedKeys): Promise<SigningConfig> {
+    return chooseSigningKey(this.#git, this.#system, wanted);
   }
 
   async canBranch(name: string): Promise<boolean> {
@@ -259,10 +256,8 @@ class GitClone implements Clone {
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     await this.#refuseLinks(path);
-    const absolutePath = join(this.folder, path);
-    await mkdir(dirname(absolutePath), { recursive: true });
     try {
-      await writeFile(absolutePath, bytes, { flag: 'wx' });
+      await createFile(join(this.folder, path), bytes, this.#system.owner);
     } catch (cause) {
       const exists = (cause as NodeJS.ErrnoException).code === 'EEXIST';
       throw new Fault('CLONE_REFUSED', exists ? `${path} already exists` : `cannot write ${path}`, { cause });
@@ -363,9 +358,9 @@ class GitClone implements Clone {
   /** Replaces the file in the working tree with the content that was just committed. */
   async #replaceFile(path: string, bytes: Uint8Array): Promise<void> {
     const absolutePath = join(this.folder, path);
-    await mkdir(dirname(absolutePath), { recursive: true });
     const temporaryPath = `${absolutePath}.windlass-new`;
-    await writeFile(temporaryPath, bytes);
+    await rm(temporaryPath, { force: true });
+    await createFile(temporaryPath, bytes, this.#system.owner);
     await rename(temporaryPath, absolutePath);
   }
 

@@ -51,15 +51,23 @@ const READ_MS = 60_000;
 const SIGN_MS = 5 * 60_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
+export interface CheckoutOwner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
 export interface CloneOptions {
   /** Any folder inside the working tree. */
   readonly folder: string;
   readonly run: Run;
   /** The operator's environment. `openCloneGit` passes on only the variables that signing needs. */
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** Set if this process is root and `run` starts programs as this account. See `actAsOwner`. */
+  readonly owner?: CheckoutOwner | undefined;
 }
 
 export interface CloneGit {
+  readonly owner: CheckoutOwner | undefined;
   /** Returns the result for any exit code. */
   tryRun(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
   /** Throws CLONE_REFUSED with git's error output if the exit code is not 0. */
@@ -69,6 +77,8 @@ export interface CloneGit {
   readBytes(args: readonly string[], input?: string, maxBytes?: number): Promise<RunOutput<Uint8Array>>;
   /** Creates a commit or tag. A failure is SIGNING_FAILED if `isSigned` is set, and CLONE_REFUSED otherwise. */
   sign(args: readonly string[], message: string, isSigned: boolean): Promise<RunOutput>;
+  /** Overrides git's configuration for the later calls of `sign`. Each setting is `NAME=VALUE`. */
+  configureSigning(settings: readonly string[]): void;
   /** Returns a runner that uses a separate index file and leaves the operator's index alone. */
   withIndex(file: string): CloneGit;
 }
@@ -102,7 +112,8 @@ function findTerminal(): string | null {
 }
 
 export function openCloneGit(options: CloneOptions & { readonly index?: string }): CloneGit {
-  const { folder, run, index } = options;
+  const { folder, run, index, owner } = options;
+  let signingOptions: readonly string[] = [];
   const buildInput = (args: readonly string[], overrides: Partial<RunInput>): RunInput => ({
     program: 'git',
     // The operator's pager, hooks and fsmonitor must not affect what is read or committed.
@@ -134,6 +145,7 @@ export function openCloneGit(options: CloneOptions & { readonly index?: string }
   const attempt = async (args: readonly string[], input?: string | Uint8Array): Promise<RunOutput> =>
     run(buildInput(args, input === undefined ? {} : { input })).catch(asFault);
   return {
+    owner,
     tryRun: attempt,
     async run(args, input) {
       const result = await attempt(args, input);
@@ -155,9 +167,14 @@ export function openCloneGit(options: CloneOptions & { readonly index?: string }
       return result;
     },
     async sign(args, message, isSigned) {
-      const result = await run(buildInput(args, { input: message, deadlineMs: SIGN_MS })).catch(asFault);
+      const result = await run(buildInput([...signingOptions, ...args], { input: message, deadlineMs: SIGN_MS })).catch(
+        asFault,
+      );
       if (result.exitCode === 0) return result;
       throw toCommitFault(result.stderr, isSigned);
+    },
+    configureSigning(settings) {
+      signingOptions = settings.flatMap((setting) => ['-c', setting]);
     },
     withIndex: (file) => openCloneGit({ ...options, index: file }),
   };
@@ -175,8 +192,9 @@ const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
     /user\.signing[kK]ey/,
     'no signing key is configured; run git config gpg.format ssh, then git config user.signingkey FILE.pub',
   ],
+  [/incorrect passphrase/i, 'the SSH signing key has a passphrase; add the key to your agent with ssh-add FILE'],
   [
-    /incorrect passphrase|agent refused|No private key found|couldn't find key in agent|agent socket/i,
+    /agent refused|No private key found|couldn't find key in agent|agent socket/i,
     'cannot use the SSH signing key; add it to your agent with ssh-add FILE',
   ],
   [/No secret key|skipped "/i, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],

@@ -6,6 +6,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { Run } from '../../process/run.ts';
 import { buildGitEnvironment, buildMirrorArguments } from '../git-command.ts';
 import { findRepository } from '../ref-files.ts';
+import { actAsOwner } from './owner.ts';
 import { openCloneGit } from './run-git.ts';
 
 const MAX_LISTING_BYTES = 64 * 1024 * 1024;
@@ -73,7 +74,7 @@ async function checkSize(folder: string, paths: readonly string[], maxBytes: num
 }
 
 async function readRecords(folder: string, run: Run, args: readonly string[]): Promise<readonly string[]> {
-  const git = openCloneGit({ folder, run, env: process.env });
+  const git = openCloneGit(await actAsOwner({ folder, run, env: process.env }));
   const { stdout } = await git.readBytes(args, undefined, MAX_LISTING_BYTES);
   return Buffer.from(stdout).toString('utf8').split('\0').slice(0, -1);
 }

@@ -1,5 +1,5 @@
 // Writes a commit object in the operator's clone, without changing a ref, the index or the work tree.
-import { mkdtemp, rm } from 'node:fs/promises';
+import { chown, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { CloneFile, NewCommit } from '../../../ports/clone.ts';
@@ -30,8 +30,11 @@ async function writeTree(
 ): Promise<string> {
   if (files.length === 0 && commit !== null)
     return (await git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout.trim();
-  const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
+  const { owner } = git;
+  // Root's TMPDIR may be closed to the owner of the checkout.
+  const scratch = await mkdtemp(join(owner ? '/tmp' : tmpdir(), 'windlass-index-'));
   try {
+    if (owner) await chown(scratch, owner.uid, owner.gid);
     const indexed = git.withIndex(join(scratch, 'index'));
     await indexed.run(['read-tree', commit ?? '--empty']);
     for (const { path, oid } of files)

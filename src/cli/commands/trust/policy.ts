@@ -152,7 +152,8 @@ async function reviewPolicy(
   const { io } = context;
   const current = authority.policy;
   const number = version.version;
-  const signer = await requireSigner(service, authority);
+  // An admin may sign with a key that only the next version lists.
+  const signer = await requireSigner(service, authority, { keepsConfiguredKey: true });
   const warn = (message: string): void => io.log(`${io.stderrPainter.paint('yellow', 'warning')}: ${message}`);
   const changes = diffPolicies(current.policy, version.policy);
   io.log(
