@@ -1,5 +1,5 @@
 // `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
-//   npm run bench -- [--only NAME] [--stacks N] [--commits N] [--json]
+//   npm run bench -- [--only NAME,…] [--stacks N] [--commits N] [--json]
 // Each row states its kind (see rig.ts). Only `command` rows include the start of the program.
 
 import { execFileSync } from 'node:child_process';
@@ -14,6 +14,7 @@ import { benchDeploy } from './deploy.ts';
 import { benchFlood } from './flood.ts';
 import { type AnyRow, formatRow } from './format.ts';
 import { benchHeal } from './heal.ts';
+import { benchLibrary, benchLibraryOverSsh, benchSmallFiles } from './large-library.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
@@ -65,6 +66,9 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   flood: () => benchFlood(),
   backup: () => benchBackup(),
   'restic-replica': () => benchResticReplica(),
+  library: () => benchLibrary(),
+  'library-ssh': () => benchLibraryOverSsh(),
+  'small-files': () => benchSmallFiles(),
   restore: () => benchRestore(),
   rehearse: () => benchRehearse(),
   databases: () => benchDatabases(),
@@ -76,9 +80,12 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
 const SET_UP: Record<string, readonly [string, ...string[]]> = {
   dashboard: [process.execPath, 'scripts/setup/test-tools.ts', '--browser'],
   'restic-replica': ['scripts/restic'],
+  library: ['scripts/restic'],
+  'library-ssh': ['scripts/restic'],
+  'small-files': ['scripts/restic'],
 };
 
-const names = values.only === undefined ? Object.keys(BENCHMARKS) : [values.only];
+const names = values.only === undefined ? Object.keys(BENCHMARKS) : values.only.split(',');
 if (!names.every((name) => name in BENCHMARKS)) {
   process.stderr.write(`bench: --only must be one of ${Object.keys(BENCHMARKS).join(', ')}\n`);
   process.exit(3);

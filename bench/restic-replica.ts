@@ -21,7 +21,7 @@ const APPENDS = 5;
 const FILES = 4;
 const BUDGET = 2.5;
 
-const measureFolder = (folder: string): number =>
+export const measureFolder = (folder: string): number =>
   readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);

@@ -1,0 +1,195 @@
+// Measures backups of many files under `backup.restic` beside plain restic, here and on a node behind sshd, and the
+// memory that a million files take. WINDLASS_BENCH_LIBRARY_MIB, WINDLASS_BENCH_LIBRARY_FILES and
+// WINDLASS_BENCH_SMALL_FILES set the sizes.
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Host } from '../test/hosts/host.ts';
+import { startHosts } from '../test/hosts/host-set.ts';
+import { FIRST_FILE, type Library, LibraryFleet, readCount, writeLibrary } from './library-fleet.ts';
+import type { MemoryRow } from './memory.ts';
+import { measureWindlass, runWindlass } from './program.ts';
+import { measureFolder, type TransferRow } from './restic-replica.ts';
+import { compareTimes, median, type Row, round } from './rig.ts';
+import { IMAGE, MIB } from './volume-data.ts';
+
+/** The versions of the library after the first, each with 1 % of the files changed. */
+const CHANGES = [1, 2, 3];
+const MEMORY_BUDGET_MIB = 300;
+
+interface Costs {
+  readonly firstMs: number;
+  readonly nextMs: number;
+  readonly extractMs: number;
+  readonly restoreMs: number;
+  readonly firstBytes: number;
+  readonly nextBytes: number;
+}
+
+function readLibrary(): Library {
+  const files = readCount('WINDLASS_BENCH_LIBRARY_FILES', 100_000);
+  return { files, fileBytes: Math.ceil((readCount('WINDLASS_BENCH_LIBRARY_MIB', 2_048) * MIB) / files) };
+}
+
+/** Runs a backup of each version of the library. `backUp` returns its time. */
+function measureBackups(root: string, library: Library, repository: string, backUp: (version: number) => number) {
+  const [first, ...later] = [0, ...CHANGES].map((version) => {
+    writeLibrary(root, library, version);
+    return { elapsedMs: backUp(version), bytes: measureFolder(repository) };
+  });
+  return {
+    firstMs: first!.elapsedMs,
+    nextMs: median(later.map(({ elapsedMs }) => elapsedMs)),
+    firstBytes: first!.bytes,
+    nextBytes: Math.round((later.at(-1)!.bytes - first!.bytes) / later.length),
+  };
+}
+
+/** restic has its default settings and its cache, and its repository is on the same disk as the files. */
+function measureRestic(library: Library): Costs {
+  const folder = mkdtempSync(join(tmpdir(), 'wlt-bench-'));
+  const [root, repository] = [join(folder, 'photos'), join(folder, 'repository')];
+  const env = { ...process.env, RESTIC_PASSWORD: 'bench', RESTIC_CACHE_DIR: join(folder, 'cache') };
+  const timeRestic = (...args: readonly string[]): number => {
+    execFileSync('sync');
+    const startedAt = performance.now();
+    execFileSync('restic', ['-q', '-r', repository, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    // Windlass flushes restored data before it starts a service on it.
+    if (args[0] === 'restore') execFileSync('sync');
+    return performance.now() - startedAt;
+  };
+  try {
+    timeRestic('init');
+    return {
+      ...measureBackups(root, library, repository, () => timeRestic('backup', root)),
+      extractMs: median(CHANGES.map(() => timeRestic('dump', 'latest', join(root, FIRST_FILE)))),
+      restoreMs: timeRestic('restore', `latest:${root}`, '--target', join(folder, 'restored')),
+    };
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function measureOurs(stack: LibraryFleet, library: Library) {
+  const { fleet, name, store } = stack;
+  stack.deploy();
+  // Only `backups replicate` knows the replica, so that no other command spends time on it.
+  const [replica, config] = [join(fleet.dir, 'replica'), join(fleet.dir, 'replica.yaml')];
+  const archives = { directory: store, replicas: [{ name: 'offsite', directory: replica }] };
+  writeFileSync(config, JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', archives }));
+  const root = stack.locate('/photos');
+  const sent: number[] = [];
+  let archive = '';
+  const backups = measureBackups(root, library, store, () => {
+    const { output, elapsedMs } = measureWindlass(fleet, 'backup', name);
+    archive = output;
+    runWindlass(fleet, 'backups', 'replicate', '--config', config);
+    sent.push(measureFolder(replica));
+    return elapsedMs;
+  });
+  rmSync(replica, { recursive: true });
+  const extract = (run: number): number => {
+    const folder = join(fleet.dir, `extracted-${run}`);
+    const { elapsedMs } = measureWindlass(fleet, 'backups', 'extract', archive, `photos/${FIRST_FILE}`, '--to', folder);
+    if (!readFileSync(join(folder, '0.jpg')).equals(readFileSync(join(root, FIRST_FILE))))
+      throw new Error('the extracted file differs from the original');
+    return elapsedMs;
+  };
+  return {
+    ...backups,
+    firstSentBytes: sent[0]!,
+    nextSentBytes: Math.round((sent.at(-1)! - sent[0]!) / CHANGES.length),
+    extractMs: median(CHANGES.map(extract)),
+    stopMs: stack.measureBusyStop(),
+    restoreMs: stack.measureRestore(archive, library).elapsedMs,
+  };
+}
+
+/** Both benchmarks have the same files, so a run of both measures plain restic once. */
+let measuredRestic: Costs | undefined;
+
+async function compareWithRestic(prefix: string, host?: Host): Promise<readonly (Row | TransferRow)[]> {
+  const library = readLibrary();
+  measuredRestic ??= measureRestic(library);
+  const peer = measuredRestic;
+  const stack = new LibraryFleet(host);
+  const ours = await Promise.try(measureOurs, stack, library).finally(() => stack.dispose());
+  const toTimeRow = (name: string, command: string, times: ReturnType<typeof compareTimes>, note: string): Row => ({
+    bench: `${prefix}-${name}`,
+    kind: 'command',
+    stacks: 1,
+    peer: command,
+    ...times,
+    note,
+  });
+  const toBytesRow = (name: string, oursBytes: number, peerBytes: number, note: string): TransferRow => ({
+    bench: `${prefix}-${name}`,
+    oursBytes,
+    peer: 'restic backup',
+    peerBytes,
+    budgetBytes: Math.round(1.2 * peerBytes),
+    note,
+  });
+  const size = `${Math.round((library.files * library.fileBytes) / MIB)} MiB in ${library.files} files`;
+  const [middle, mean] = ['median', 'mean'].map((kind) => `1 % changed; ${kind} of ${CHANGES.length}`) as [
+    string,
+    string,
+  ];
+  const extract = { ...compareTimes(ours.extractMs, peer.extractMs, null), budgetMs: round(peer.extractMs + 1_000) };
+  const stopNote =
+    ours.stopMs === 0 ? 'the service was not stopped' : 'the service mounts the files and a busy database';
+  return [
+    toTimeRow('first', 'restic backup', compareTimes(ours.firstMs, peer.firstMs, 1.3), size),
+    toTimeRow('next', 'restic backup', compareTimes(ours.nextMs, peer.nextMs, 1.5), middle),
+    toTimeRow(
+      'restore',
+      'restic restore && sync',
+      compareTimes(ours.restoreMs, peer.restoreMs, 1.3),
+      '`run --once` also verifies, switches and deploys; no safety archive',
+    ),
+    toBytesRow('stored-first', ours.firstBytes, peer.firstBytes, size),
+    toBytesRow('stored-next', ours.nextBytes, peer.nextBytes, mean),
+    toBytesRow('sent-first', ours.firstSentBytes, peer.firstBytes, 'what a replica gets'),
+    toBytesRow('sent-next', ours.nextSentBytes, peer.nextBytes, mean),
+    toTimeRow('extract', 'restic dump', extract, `one file; median of ${CHANGES.length}`),
+    toTimeRow('stop', "a full read: restic's first backup", compareTimes(ours.stopMs, peer.firstMs, 0.1), stopNote),
+  ];
+}
+
+export const benchLibrary = (): Promise<readonly (Row | TransferRow)[]> => compareWithRestic('library');
+
+export async function benchLibraryOverSsh(): Promise<readonly (Row | TransferRow)[]> {
+  const set = await startHosts(['attic'], { images: [IMAGE] });
+  try {
+    return await compareWithRestic('library-ssh', set.hosts.attic);
+  } finally {
+    await set.stop();
+  }
+}
+
+export async function benchSmallFiles(): Promise<readonly MemoryRow[]> {
+  const library = { files: readCount('WINDLASS_BENCH_SMALL_FILES', 1_000_000), fileBytes: 100 };
+  const stack = new LibraryFleet();
+  const { fleet, name } = stack;
+  try {
+    stack.deploy();
+    const backUp = (version: number) => {
+      writeLibrary(stack.locate('/photos'), library, version);
+      return measureWindlass(fleet, 'backup', name);
+    };
+    const [first, next] = [backUp(0), backUp(1)];
+    const drill = measureWindlass(fleet, 'backups', 'drill', name);
+    const restore = stack.measureRestore(next.output, library);
+    return Object.entries({ first, next, drill, restore }).map(([step, { peakMib, elapsedMs }]) => ({
+      bench: `small-files-${step}`,
+      kind: 'command',
+      stacks: 1,
+      oursMib: peakMib,
+      budgetMib: MEMORY_BUDGET_MIB,
+      note: `peak RSS of Windlass without restic; ${library.files} files; took ${round(elapsedMs / 1_000)} s`,
+    }));
+  } finally {
+    await stack.dispose();
+  }
+}
