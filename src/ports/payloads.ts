@@ -72,15 +72,29 @@ export interface ReadPayloadOptions {
 
 export interface StagePayloadOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude' | 'onStall'> {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
+  /** A fingerprint that was just taken. It tells early that the data is too small or too large for a copy. */
+  readonly scanned?: PayloadFingerprint | null;
+}
+
+export interface FingerprintPayloadOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude' | 'onStall'> {
+  /** Also scans data that only a helper container can reach. Default: false. */
+  readonly mayUseHelper?: boolean;
+  /** An earlier fingerprint of the same data. */
+  readonly since?: PayloadFingerprint | undefined;
 }
 
 /** A private copy of data that is still in use. It does not outlive this process. */
 export interface StagedPayload {
+  /** Copies again what has changed, while the data is still in use. After a failure the copy is useless. */
+  refresh?(signal: AbortSignal): Promise<void>;
   /** Makes the copy equal to the data, which nothing may write meanwhile. After a failure the copy is useless. */
   update(signal: AbortSignal): Promise<void>;
-  /** The size of the uncompressed tar. It is an estimate until `update` has returned. */
+  /** The size of the uncompressed tar. */
   readonly sizeBytes: number;
-  /** Returns what `Payloads.read` would have returned at the time of `update`. */
+  /**
+   * Returns what `Payloads.read` would have returned at the time of `update`. Without an update, the result is valid
+   * only if the data did not change during the last copy or refresh.
+   */
   read(options: ReadPayloadOptions): PayloadReading;
   /** Frees the disk space. It is idempotent. */
   discard(): Promise<void>;
@@ -91,11 +105,27 @@ export interface PayloadFingerprint {
   readonly digest: string;
   /** An estimate of the size of the uncompressed tar. */
   readonly sizeBytes: number;
+  readonly entryCount: number;
+  /** The newest ctime, by the clock of the data's node. */
+  readonly newestChangeMs: number;
+  /** Up to ten of the paths that have changed since the fingerprint `since`. */
+  readonly changedPaths: readonly string[];
+  /** Whether a later backup may skip the data if it finds the same digest. Small data is simply read again. */
+  readonly isReusable: boolean;
   /**
    * Once this returns true, every write changes the digest, so a read that starts later is valid for as long as the
    * digest stays the same. `Payloads.stage` includes such a barrier.
    */
   awaitBarrier(): Promise<boolean>;
+}
+
+/** A payload that was read to the local disk, so that it can be uploaded later. It does not outlive this process. */
+export interface HeldPayload {
+  readonly reading: PayloadReading;
+  /** False if the disk lacked the space. The rest is then read from the live data when `reading` gets that far. */
+  readonly isComplete: boolean;
+  /** Frees the disk space. It is idempotent. */
+  discard(): Promise<void>;
 }
 
 export interface WritePayloadOptions {
@@ -153,8 +183,10 @@ export interface Payloads extends DataMover {
    * not possible, for example PAYLOAD_NO_SPACE.
    */
   stage?(source: PayloadSource, options: StagePayloadOptions): Promise<StagedPayload | null>;
-  /** Returns null if the data is small, or if a change to it might not show in its metadata. */
-  fingerprint?(source: PayloadSource, options: StagePayloadOptions): Promise<PayloadFingerprint | null>;
+  /** Returns null if the data cannot be scanned, or if a change to it might not show in its metadata. */
+  fingerprint?(source: PayloadSource, options: FingerprintPayloadOptions): Promise<PayloadFingerprint | null>;
+  /** Like `read`, but reads at once. */
+  hold?(source: PayloadSource, options: ReadPayloadOptions): Promise<HeldPayload>;
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
   /** Throws the Fault for what `findReadObstacle` describes. */

@@ -1,10 +1,13 @@
 // Reads and restores the data of volumes and folders through the first usable transport.
 
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
 import type {
+  FingerprintPayloadOptions,
+  HeldPayload,
   PayloadFacts,
   PayloadFingerprint,
   PayloadReading,
@@ -20,6 +23,7 @@ import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { EngineLayout } from '../docker/engine-layout.ts';
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
+import { getStateDirectory } from '../files/disk-calls.ts';
 import type { Programs } from '../process/run.ts';
 import { findUnreadableEntry, findUnreadableInHelper, findUnwritablePath } from './access-checks.ts';
 import type { DataHost } from './data-host.ts';
@@ -31,8 +35,9 @@ import { openLocalDataHost } from './local-data-host.ts';
 import { NodeRootSession } from './node-root-session.ts';
 import { mapPayloadError, withFaults } from './payload-errors.ts';
 import { openRemoteDataHost } from './remote-data-host.ts';
-import { fingerprintFolder } from './staging/fingerprint-folder.ts';
-import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
+import { type FingerprintOptions, fingerprintFolder } from './staging/fingerprint-folder.ts';
+import { holdReading } from './staging/hold-reading.ts';
+import { FolderStager, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { createBackupValidator, TarMeter } from './tar-validation.ts';
 import { openEngineApiTransport } from './transports/engine-api.ts';
@@ -219,14 +224,15 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   }
 
   async function stage(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<StagedPayload | null> {
-    const { signal, onProgress } = stageOptions;
+    const { signal } = stageOptions;
     // The caller's own read reports data that is missing or inaccessible.
     const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
-    const staged = folder && (await withFaults(stager.stage(folder, signal, onProgress), signal));
+    const staged = folder && (await withFaults(stager.stage(folder, stageOptions), signal));
     if (!staged) return null;
     const { tar, discard } = staged;
     return {
       discard,
+      refresh: (signal) => withFaults(tar.refresh(signal), signal),
       update: (signal) => withFaults(tar.update(signal), signal),
       get sizeBytes() {
         return tar.sizeBytes;
@@ -240,21 +246,41 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     };
   }
 
+  /** Returns null if only the engine's archive API can read the source. */
+  async function findScannedFolder(source: PayloadSource, scanOptions: FingerprintPayloadOptions) {
+    const { signal, exclude = [], onStall, mayUseHelper, since } = scanOptions;
+    const { location } = await locateSource(source, signal, onStall);
+    const { kind } = await selectTransport(location, excludesPart(exclude), signal, onStall);
+    const displayName = describePayloadLocation(location);
+    const folder = { programs, file: getPayloadFile(location), exclude, displayName, stallMs, onStall, since };
+    if (kind === 'host-path') return { ...folder, root: getPayloadHostPath(location) };
+    if (!mayUseHelper || kind !== 'helper-container' || (await helper.findCommandObstacle(signal)) !== null)
+      return null;
+    const streamInHelper: FingerprintOptions['streamInHelper'] = async function* (command, signal) {
+      yield Buffer.from(await helper.openPair(location, null, signal).run(command));
+    };
+    return { ...folder, root: '.', streamInHelper };
+  }
+
   async function fingerprint(
     source: PayloadSource,
-    stageOptions: StagePayloadOptions,
+    scanOptions: FingerprintPayloadOptions,
   ): Promise<PayloadFingerprint | null> {
-    const { signal } = stageOptions;
-    const found = await findHostFolder(source, stageOptions)
+    const { signal } = scanOptions;
+    const found = await findScannedFolder(source, scanOptions)
       .then((folder) => folder && fingerprintFolder(folder, STAGING_LIMITS.minBytes, signal))
       .catch(ignoreUnlessStalled);
     if (signal.aborted) throw toAbortFault(signal);
     return found;
   }
 
-  async function measure(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<number | null> {
-    const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
-    return folder && (await measureFolder(folder, stageOptions.signal).catch(ignoreUnlessStalled));
+  function hold(source: PayloadSource, readOptions: ReadPayloadOptions): Promise<HeldPayload> {
+    const holding = holdReading(
+      read(source, readOptions),
+      getStateDirectory() ?? tmpdir(),
+      STAGING_LIMITS.reserveBytes,
+    );
+    return withFaults(holding, readOptions.signal);
   }
 
   async function assertReadable(source: PayloadSource, { signal, exclude = [] }: ReadCheckOptions): Promise<void> {
@@ -399,7 +425,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     read: (source, readOptions) => read(source, readOptions),
     stage,
     fingerprint,
-    measure,
+    hold,
+    measure: async (source, scanOptions) => (await fingerprint(source, scanOptions))?.sizeBytes ?? null,
     findReadObstacle: (source, checkOptions) => withFaults(findReadObstacle(source, checkOptions), checkOptions.signal),
     findWriteObstacle: (location, signal, how) =>
       withFaults(findWriteObstacle(location, signal, how?.isDirect), signal),

@@ -273,7 +273,8 @@ class SourceReader {
   async #takeFingerprint(entry: SourceToRead): Promise<PayloadFingerprint | null> {
     const { payloads, reusable } = this.#input;
     if (!reusable || entry.plain) return null;
-    return (await payloads.fingerprint?.(entry.source, this.#buildScanOptions(entry))) ?? null;
+    const found = await payloads.fingerprint?.(entry.source, this.#buildScanOptions(entry));
+    return found?.isReusable ? found : null;
   }
 
   /** Only this scan counts, because a service may write when it stops. */

@@ -4,7 +4,10 @@ import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { fingerprintFolder } from '../../../src/adapters/payload/staging/fingerprint-folder.ts';
+import {
+  type FingerprintOptions,
+  fingerprintFolder,
+} from '../../../src/adapters/payload/staging/fingerprint-folder.ts';
 import { type Programs, run, spawnStream } from '../../../src/adapters/process/run.ts';
 
 const { signal } = new AbortController();
@@ -16,7 +19,7 @@ const sh = (cwd: string, script: string) => execFileSync('bash', ['-ec', script]
 const replaceSync = (program: string): Programs => ({ spawnStream, run: (input) => run({ ...input, program }) });
 
 function createFolder(): string {
-  const root = join(mkdtempSync(join(base, 'case-')), 'data');
+  const root = join(mkdtempSync(join(base, 'case (1)+')), 'data');
   mkdirSync(root);
   sh(
     root,
@@ -25,11 +28,13 @@ function createFolder(): string {
   return root;
 }
 
-const take = (root: string, { exclude = ['cache'], programs = replaceSync('true'), minBytes = 0 } = {}) =>
-  fingerprintFolder({ programs, root, exclude, displayName: 'the folder', stallMs: 60_000 }, minBytes, signal);
+const DEFAULTS = { programs: replaceSync('true'), exclude: ['cache'], displayName: 'the folder', stallMs: 60_000 };
+const take = (root: string, options: Partial<FingerprintOptions> = {}, minBytes = 0) =>
+  fingerprintFolder({ ...DEFAULTS, root, ...options }, minBytes, signal);
 
-async function isNoticed(change: string): Promise<boolean> {
+async function isNoticed(change: string, setUp = 'true'): Promise<boolean> {
   const root = createFolder();
+  sh(root, setUp);
   const before = (await take(root))!;
   await before.awaitBarrier();
   sh(root, change);
@@ -52,6 +57,34 @@ describe.concurrent('the fingerprint of a folder', () => {
 
   it('ignores reads and excluded files', async ({ expect }) => {
     expect(await isNoticed('cat a dir/*; echo y >cache/x; echo y >cache/y')).toBe(false);
+  });
+
+  it.for([
+    ['ignores the index of a SQLite database', 'touch db-wal', false],
+    ['notices a `-shm` file that has no `-wal` file', 'true', true],
+  ] as const)('%s', async ([, setUp, expected], { expect }) => {
+    expect(await isNoticed('echo read 1<>db-shm', `truncate -s 32K db-shm; ${setUp}`)).toBe(expected);
+  });
+
+  it.for([
+    ['files that changed', 'echo 2 >dir/b; echo n >dir/né', ['dir/b', 'dir/né']],
+    ['folder of a deleted file', 'rm dir/b', ['dir']],
+  ] as const)('names the %s', async ([, change, paths], { expect }) => {
+    const root = createFolder();
+    const since = (await take(root))!;
+    await since.awaitBarrier();
+    sh(root, change);
+    expect((await take(root, { since }))!.changedPaths).toEqual(paths);
+  });
+
+  it('covers only the named file, if there is one', async ({ expect }) => {
+    const root = createFolder();
+    const since = (await take(root, { file: 'a' }))!;
+    await since.awaitBarrier();
+    sh(root, 'touch neighbour');
+    expect((await take(root, { file: 'a' }))!.digest).toBe(since.digest);
+    sh(root, 'echo 1 >>a');
+    expect((await take(root, { file: 'a', since }))!.changedPaths).toEqual(['a']);
   });
 
   it('covers the globs that only tar applies', async ({ expect }) => {
@@ -78,10 +111,15 @@ describe.concurrent('the fingerprint of a folder', () => {
   });
 });
 
-it('gives no fingerprint for little data, on tmpfs, or after the clock was set back', async () => {
+it('gives no fingerprint on tmpfs', async () => {
+  expect(await take('/dev/shm')).toBeNull();
+});
+
+it('allows no reuse of little data, or after the clock was set back', async () => {
   const root = createFolder();
-  expect([await take(root, { minBytes: 2 ** 20 }), await take('/dev/shm')]).toEqual([null, null]);
+  expect(await take(root)).toMatchObject({ isReusable: true });
+  expect(await take(root, {}, 2 ** 20)).toMatchObject({ isReusable: false });
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 60_000);
   onTestFinished(() => now.mockRestore());
-  expect(await take(root)).toBeNull();
+  expect(await take(root)).toMatchObject({ isReusable: false });
 });

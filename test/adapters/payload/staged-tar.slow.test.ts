@@ -75,6 +75,21 @@ describe.concurrent('a staged tar', () => {
     expect(readdirSync(staged.parent)).toEqual(['data']);
   });
 
+  it.for([
+    ['its first copy', 'true', 'true'],
+    ['a refresh', 'rm -r dir/sub dir/h1; echo 1 >>a; mkdir new; ln a new/a', 'true'],
+    ['a refresh and an update', 'echo 1 >>a; rm link', 'echo 2 >>dir/b; mv other another'],
+  ] as const)('matches a direct tar after %s', async ([, first, second], { expect }) => {
+    await using staged = await stage(FILES);
+    sh(staged.root, first);
+    if (first !== 'true') await staged.tar.refresh(signal);
+    sh(staged.root, second);
+    if (second !== 'true') await staged.tar.update(signal);
+    const args = buildTarCreateArguments(staged.root, []);
+    const direct = execFileSync('tar', args, { env: { ...process.env, LC_ALL: 'C' } });
+    expect(sha256(Buffer.concat(await Array.fromAsync(staged.tar.read(signal))))).toBe(sha256(direct));
+  });
+
   it('does not read unchanged files again', async ({ expect }) => {
     let tars = 0;
     const counting: Programs = {
@@ -105,7 +120,7 @@ describe.concurrent('a staged tar', () => {
 
 it('makes no copy on a file system whose timestamps miss writes', async () => {
   const options = { programs: { run, spawnStream }, root: '/dev/shm', exclude: [], displayName: '', stallMs: 60_000 };
-  await expect(new FolderStager({ minBytes: 0, reserveBytes: 0 }).stage(options, signal)).rejects.toMatchObject({
+  await expect(new FolderStager({ minBytes: 0, reserveBytes: 0 }).stage(options, { signal })).rejects.toMatchObject({
     code: 'PAYLOAD_NO_WAY',
   });
 });

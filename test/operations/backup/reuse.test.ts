@@ -33,6 +33,10 @@ async function setUp(settings = '{}') {
       ? {
           digest: JSON.stringify([source.name, archives.volumes.get(source.name)]),
           sizeBytes: 1,
+          entryCount: 1,
+          newestChangeMs: 0,
+          changedPaths: [],
+          isReusable: true,
           awaitBarrier: async () => control.hasBarrier,
         }
       : null;

@@ -1,43 +1,203 @@
-// Hashes the inode metadata of a folder on this host, which shows without reading a file that nothing was written.
+// Hashes the inode metadata of a folder, which shows without reading a file that nothing was written. GNU find walks
+// the folder, on this host or in a helper container, and its output is hashed as it arrives, so memory use is constant.
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Fault } from '../../../core/fault.ts';
 import type { PayloadFingerprint } from '../../../ports/payloads.ts';
-import { buildTarCreateArguments } from '../tar-command.ts';
-import { scanTree } from './scan-tree.ts';
-import { isReliable } from './stage-folder.ts';
+import { cleanEnvironment, type Programs } from '../../process/run.ts';
+import { streamWithStallTimeout, waitForKilledProcess } from '../stall-timeout.ts';
+import { buildTarCreateArguments, TAR_ENVIRONMENT } from '../tar-command.ts';
+import { ENTRY_OVERHEAD_BYTES, toGlobPattern } from './scan-tree.ts';
+import { RELIABLE_FILE_SYSTEMS } from './stage-folder.ts';
 import type { StagedTarOptions } from './staged-tar.ts';
-import { awaitWriteBarrier } from './write-barrier.ts';
+import { awaitWriteBarrier, QUIET_MS } from './write-barrier.ts';
 
 /** After a power cut a file may have its new content but its old ctime, and a disk can be edited while the host is off. */
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
+/** The number of blocks comes first because it is not hashed: it changes when the kernel writes a file back. */
+const ENTRY_FORMAT = '%b %y %D %s %C@ %i,%T@,%m,%n %P\\0';
+const ENTRY = /^(\d+) ((.) (\d+) (\d+) (-?[\d.]+) \S+ (.*))$/s;
+/** A container can nest folders without end, and the path of an entry is held in memory. */
+const MAX_ENTRY_LENGTH = 64 * 1024;
+const MAX_CHANGED_PATHS = 10;
+const MAX_SHOWN_PATH_LENGTH = 200;
+/** SQLite extends its `-shm` file in steps of this size. */
+const SQLITE_INDEX_BYTES = 32 * 1024;
+/** Any further database counts as changed when it is read. */
+const MAX_SQLITE_FILES = 10_000;
 
-/** Returns null if timestamps prove nothing here, or if the tar is smaller than `minBytes`. Throws like `scanTree`. */
+type Command = readonly [string, ...string[]];
+
+export interface FingerprintOptions extends StagedTarOptions {
+  /** Limits the scan to this entry of the folder. */
+  readonly file?: string | undefined;
+  /** Runs a command in a helper container, in which `root` is the folder. Absent for a folder on this host. */
+  readonly streamInHelper?: ((command: Command, signal: AbortSignal) => AsyncIterable<Buffer>) | undefined;
+  /** An earlier fingerprint. The result names what has changed since. */
+  readonly since?: PayloadFingerprint | undefined;
+}
+
+/**
+ * Returns null if timestamps prove nothing here, and throws if the folder cannot be scanned. Data of less than
+ * `minReusableBytes` is read again by every backup.
+ */
 export async function fingerprintFolder(
-  options: StagedTarOptions,
-  minBytes: number,
+  options: FingerprintOptions,
+  minReusableBytes: number,
   signal: AbortSignal,
 ): Promise<PayloadFingerprint | null> {
-  const { root, exclude } = options;
-  if (!(await isReliable(root, options))) return null;
-  const { entries, device, tarBytes, newestChangeMs } = await scanTree(root, exclude, signal);
-  // After the clock was set back, a later write could get a ctime that its file already has.
-  if (tarBytes < minBytes || newestChangeMs > Date.now()) return null;
+  const { programs, root, exclude, file, streamInHelper, since } = options;
+  const command = buildFindCommand(file === undefined ? root : `${root}/${file}`, exclude);
+  const output = streamInHelper?.(command, signal) ?? streamOnHost(programs, command, signal);
+  const scan = new FolderScan(since?.newestChangeMs ?? Number.POSITIVE_INFINITY, file);
+  const activity = `checking ${options.displayName}`;
+  for await (const chunk of streamWithStallTimeout(output, options.stallMs, activity, options.onStall))
+    if (!scan.write(chunk)) return null;
   // The user decides which extended attributes tar can see. Its arguments include the path and the excludes.
-  const context = [
-    await readFile(BOOT_ID, 'utf8'),
-    `${device}`,
-    process.getuid?.(),
-    buildTarCreateArguments(root, exclude),
-  ];
-  const hash = createHash('sha256').update(JSON.stringify(context));
-  for (const { name, version } of entries.values()) hash.update(`\0${name}\0${version}`, 'latin1');
+  const context = [await readFile(BOOT_ID, 'utf8'), process.getuid?.(), buildTarCreateArguments(root, exclude)];
+  const digest = scan.end(JSON.stringify(context));
+  const { tarBytes, entryCount, newestChangeMs, newestSeenAtMs } = scan;
+
+  async function passBarrier(): Promise<void> {
+    if (!streamInHelper) return awaitWriteBarrier(options, newestChangeMs, signal);
+    // Another node has its own clock, so the wait counts from the moment at which the scan met the newest change.
+    await sleep(Math.max(0, newestSeenAtMs + QUIET_MS - performance.now()), null, { signal });
+    const syncing = streamInHelper(['sync', '-f', root], signal);
+    for await (const _ of streamWithStallTimeout(syncing, options.stallMs, activity, options.onStall));
+  }
   return {
-    digest: hash.digest('hex'),
+    digest,
     sizeBytes: tarBytes,
+    entryCount,
+    newestChangeMs,
+    changedPaths: scan.listChangedPaths(),
+    // Only this host's reboots are noticed. After its clock was set back, a later write could get a ctime that its file
+    // already has.
+    isReusable: !streamInHelper && tarBytes >= minReusableBytes && newestChangeMs < Date.now() + 1,
     awaitBarrier: () =>
-      awaitWriteBarrier(options, newestChangeMs, signal).then(
+      passBarrier().then(
         () => true,
         () => false,
       ),
   };
 }
+
+/** The output is the magic number of the file system, and then the entries. Each of them ends with a zero byte. */
+function buildFindCommand(start: string, exclude: readonly string[]): Command {
+  const pattern = start.replace(/[.*+?^${}()|[\\]/g, '\\$&');
+  const pruned = exclude.flatMap((glob) => toGlobPattern(glob) ?? []);
+  return [
+    'find',
+    ...[start, '-xdev', '-ignore_readdir_race', '-regextype', 'posix-extended'],
+    ...['(', '-regex', pattern, '-exec', 'stat', '--file-system', '--printf=%t\\0', '{}', ';', '-o', '-true', ')'],
+    ...['(', ...pruned.flatMap((glob) => ['-regex', `${pattern}/${glob}`, '-prune', '-o'])],
+    ...['-printf', ENTRY_FORMAT, ')'],
+  ];
+}
+
+async function* streamOnHost(
+  programs: Programs,
+  [program, ...args]: Command,
+  signal: AbortSignal,
+): AsyncGenerator<Buffer> {
+  const child = await programs.spawnStream({ program, args, cwd: '/', env: cleanEnvironment(TAR_ENVIRONMENT), signal });
+  let exitCode: number | undefined;
+  try {
+    child.stdin.end();
+    yield* child.stdout as AsyncIterable<Buffer>;
+    ({ exitCode } = await child.exited);
+    if (exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `${program} failed: ${child.stderr()}`);
+  } finally {
+    if (exitCode === undefined) await waitForKilledProcess(child.kill());
+  }
+}
+
+interface Entry {
+  /** Everything that a change to the entry would alter, and its path. */
+  readonly version: string;
+  readonly path: string;
+  readonly isDirectory: boolean;
+  readonly changedAtMs: number;
+}
+
+/** Takes the output of `find`. In its strings each character is one byte, because names need not be UTF-8. */
+class FolderScan {
+  tarBytes = 0;
+  entryCount = 0;
+  newestChangeMs = 0;
+  /** When the entry with the newest ctime was seen, on this process's monotonic clock. */
+  newestSeenAtMs = 0;
+  readonly #sinceMs: number;
+  readonly #rootName: string;
+  readonly #hash = createHash('sha256');
+  #rest = '';
+  #hasFileSystem = false;
+  #device: string | undefined;
+  readonly #changedFiles: string[] = [];
+  readonly #changedFolders: string[] = [];
+  /** The `-shm` and `-wal` files, by the path of the SQLite database that they would belong to. */
+  readonly #sqliteIndexes = new Map<string, Entry>();
+  readonly #sqliteLogs = new Set<string>();
+
+  constructor(sinceMs: number, rootName = '.') {
+    this.#sinceMs = sinceMs;
+    this.#rootName = Buffer.from(rootName).toString('latin1');
+  }
+
+  /** Returns false once it is clear that timestamps prove nothing about this folder. */
+  write(chunk: Buffer): boolean {
+    const lines = (this.#rest + chunk.toString('latin1')).split('\0');
+    this.#rest = lines.pop()!;
+    if (this.#rest.length > MAX_ENTRY_LENGTH) return false;
+    if (!this.#hasFileSystem && lines.length > 0) {
+      if (!RELIABLE_FILE_SYSTEMS.has(Number(`0x${lines.shift()}`))) return false;
+      this.#hasFileSystem = true;
+    }
+    return lines.every((line) => this.#parse(line));
+  }
+
+  /** Returns the digest. */
+  end(context: string): string {
+    if (this.#rest !== '' || this.entryCount === 0) throw new Fault('PAYLOAD_FAILED', 'the scan is incomplete');
+    // SQLite's readers write to the `-shm` file, and whoever opens the database first rebuilds it from the `-wal` file.
+    for (const [database, entry] of this.#sqliteIndexes) if (!this.#sqliteLogs.has(database)) this.#add(entry);
+    return this.#hash.update(context).digest('hex');
+  }
+
+  /** A folder changes with each file that is created in it, so folders are named only if a deletion is all that happened. */
+  listChangedPaths(): readonly string[] {
+    return (this.#changedFiles.length > 0 ? this.#changedFiles : this.#changedFolders)
+      .map((path) => Buffer.from(path.slice(-MAX_SHOWN_PATH_LENGTH) || this.#rootName, 'latin1').toString())
+      .sort();
+  }
+
+  #parse(line: string): boolean {
+    const [, blocks, version, type, device, size, ctime, path = ''] = ENTRY.exec(line) ?? [];
+    this.#device ??= device;
+    if (version === undefined || device !== this.#device) return false;
+    const entry = { version, path, isDirectory: type === 'd', changedAtMs: Number(ctime) * 1000 };
+    this.entryCount++;
+    this.tarBytes += ENTRY_OVERHEAD_BYTES + (type === 'f' ? Math.min(Number(size), Number(blocks) * 512) : 0);
+    if (type === 'f' && path.endsWith('-wal') && this.#sqliteLogs.size < MAX_SQLITE_FILES)
+      this.#sqliteLogs.add(detach(path.slice(0, -4)));
+    const mayBeIndex = type === 'f' && path.endsWith('-shm') && Number(size) % SQLITE_INDEX_BYTES === 0;
+    if (mayBeIndex && this.#sqliteIndexes.size < MAX_SQLITE_FILES)
+      this.#sqliteIndexes.set(detach(path.slice(0, -4)), { ...entry, version: detach(version), path: detach(path) });
+    else this.#add(entry);
+    return true;
+  }
+
+  #add({ version, path, isDirectory, changedAtMs }: Entry): void {
+    this.#hash.update(`${version}\0`, 'latin1');
+    if (changedAtMs > this.newestChangeMs) {
+      this.newestChangeMs = changedAtMs;
+      this.newestSeenAtMs = performance.now();
+    }
+    const changed = isDirectory ? this.#changedFolders : this.#changedFiles;
+    if (changedAtMs > this.#sinceMs && changed.length < MAX_CHANGED_PATHS) changed.push(path);
+  }
+}
+
+/** Copies a part of a string, which would otherwise keep the whole chunk that it was cut from in memory. */
+const detach = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');

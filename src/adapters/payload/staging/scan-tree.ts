@@ -11,7 +11,7 @@ export const MAX_ENTRIES = 250_000;
 /** The reader's calls may be synchronous, so the scan works in short slices. */
 const SLICE_MS = 10;
 /** A tar entry has a header, an extended header with its records, and padding. */
-const ENTRY_OVERHEAD_BYTES = 1792;
+export const ENTRY_OVERHEAD_BYTES = 1792;
 
 export interface ScannedEntry {
   /** The name as tar writes it, such as `.` or `./a/b`. Each character is one byte, because names need not be UTF-8. */
@@ -83,13 +83,21 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
   return { entries, device, tarBytes, newestChangeMs };
 }
 
-/** Only saves work: tar applies every glob again, including those with brackets or escapes, which are skipped here. */
-export function compileGlob(glob: string): readonly RegExp[] {
-  if (/[[\\]/.test(glob)) return [];
-  const bytes = Buffer.from(glob.replace(/^(?:\.?\/)+/, '').replace(/\/+$/, '')).toString('latin1');
-  const source = bytes
-    .replace(/[.+^${}()|\]]/g, '\\$&')
+/**
+ * Turns an exclude glob into a regular expression that both JavaScript and `find` accept. Returns null for a glob with
+ * brackets or escapes. A scan then covers more than the backup holds, because tar applies every glob again.
+ */
+export function toGlobPattern(glob: string): string | null {
+  if (/[[\\]/.test(glob)) return null;
+  return glob
+    .replace(/^(?:\.?\/)+/, '')
+    .replace(/\/+$/, '')
+    .replace(/[.+^${}()|]/g, '\\$&')
     .replace(/\?/g, '[^/]')
     .replace(/\*+/g, '[^/]*');
-  return [new RegExp(`^\\./${source}$`)];
+}
+
+export function compileGlob(glob: string): readonly RegExp[] {
+  const pattern = toGlobPattern(glob);
+  return pattern === null ? [] : [new RegExp(`^\\./${Buffer.from(pattern).toString('latin1')}$`)];
 }

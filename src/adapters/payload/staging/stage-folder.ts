@@ -3,8 +3,9 @@ import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { formatSize } from '../../../core/size.ts';
+import type { StagePayloadOptions } from '../../../ports/payloads.ts';
 import { withStallTimeout } from '../stall-timeout.ts';
-import { scanTree } from './scan-tree.ts';
+import { MAX_ENTRIES, scanTree } from './scan-tree.ts';
 import { Spool } from './spool.ts';
 import { StagedTar, type StagedTarOptions } from './staged-tar.ts';
 
@@ -12,7 +13,7 @@ import { StagedTar, type StagedTarOptions } from './staged-tar.ts';
  * The magic numbers of ext4, XFS, Btrfs and F2FS. They set the ctime on the first mmap write to a clean page, which
  * tmpfs, ZFS and network file systems do not promise.
  */
-const RELIABLE_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
+export const RELIABLE_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
 
 export interface StagingLimits {
   /** Less data is read faster than a service restarts, so a copy would gain nothing. */
@@ -24,15 +25,9 @@ export interface StagingLimits {
 export const STAGING_LIMITS: StagingLimits = { minBytes: 32 * 1024 * 1024, reserveBytes: 512 * 1024 * 1024 };
 
 /** This is the first call on the folder, so it is the one that blocks if a network file system has lost its server. */
-export async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions): Promise<boolean> {
+async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions): Promise<boolean> {
   const { type } = await withStallTimeout(statfs(path), stallMs, `checking the folder ${path}`, onStall);
   return RELIABLE_FILE_SYSTEMS.has(type >>> 0);
-}
-
-/** Returns an estimate of the size of the folder's tar, or null if the folder is not on a local disk. */
-export async function measureFolder(options: StagedTarOptions, signal: AbortSignal): Promise<number | null> {
-  const { root, exclude } = options;
-  return (await isReliable(root, options)) ? (await scanTree(root, exclude, signal)).tarBytes : null;
 }
 
 export class FolderStager {
@@ -47,8 +42,7 @@ export class FolderStager {
   /** Returns null if the folder is too small to gain from a copy. Throws if it cannot be copied. */
   async stage(
     options: StagedTarOptions,
-    signal: AbortSignal,
-    onProgress?: (doneBytes: number, totalBytes: number) => void,
+    { signal, onProgress, scanned }: StagePayloadOptions,
   ): Promise<{ readonly tar: StagedTar; discard(): Promise<void> } | null> {
     const { root, exclude } = options;
     const { minBytes, reserveBytes } = this.#limits;
@@ -56,14 +50,18 @@ export class FolderStager {
     const directory = dirname(root);
     if (!(await isReliable(root, options)) || !(await isReliable(directory, options)))
       throw new Fault('PAYLOAD_NO_WAY', 'it is not on ext4, XFS, Btrfs or F2FS');
-    const before = await scanTree(root, exclude, signal);
-    const { tarBytes } = before;
+    // The listing takes memory for each file, so it is not made for a folder that is known to be too large.
+    if (scanned && scanned.entryCount > MAX_ENTRIES)
+      throw new Fault('PAYLOAD_NO_WAY', `it has more than ${MAX_ENTRIES} files`);
+    let before = scanned ? null : await scanTree(root, exclude, signal);
+    const tarBytes = before?.tarBytes ?? scanned!.sizeBytes;
     if (tarBytes < minBytes) return null;
     // The archive store may be on the same disk, and needs its space while the copies still exist.
     const neededBytes = 2 * tarBytes + this.#stagedBytes + reserveBytes;
     const { bavail, bsize } = await statfs(directory);
     if (bavail * bsize < neededBytes)
       throw new Fault('PAYLOAD_NO_SPACE', `that needs ${formatSize(neededBytes)} of free space in ${directory}`);
+    before ??= await scanTree(root, exclude, signal);
     const spool = await Spool.create(directory, reserveBytes);
     this.#stagedBytes += tarBytes;
     let closing: Promise<void> | undefined;

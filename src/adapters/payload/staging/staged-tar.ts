@@ -1,5 +1,5 @@
-// Copies a folder as a tar while its services run, and replaces the entries that changed once they have stopped. GNU tar
-// writes every header, so the result is the same stream that it would have written from the stopped folder.
+// Copies a folder as a tar while its services run, and later replaces the entries that have changed. GNU tar writes
+// every header, so the result is the same stream that it would have written from the stopped folder.
 
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -39,11 +39,11 @@ function describes(spooled: SpooledEntry | undefined, { isFile, size, mtimeNs }:
 }
 
 export class StagedTar {
-  /** What tar cannot archive, such as sockets. It is complete after `update`. */
-  readonly notCaptured: string[] = [];
+  /** What tar cannot archive, such as sockets. Every pass meets them again, because they have no copy. */
+  notCaptured: string[] = [];
   readonly #options: StagedTarOptions;
   readonly #spool: Spool;
-  readonly #before: Scan;
+  #before: Scan;
   #copied = new Map<string, SpooledEntry>();
   /** The parts of the final tar, in order. A number stands for that many zero bytes. */
   #parts: readonly (Range | number)[] | null = null;
@@ -58,10 +58,22 @@ export class StagedTar {
   /** Every write is either part of this copy, or gives its file a ctime that differs from the earlier scan. */
   async copy(signal: AbortSignal, onBytes?: (bytes: number) => void): Promise<void> {
     await awaitWriteBarrier(this.#options, this.#before.newestChangeMs, signal);
-    this.#copied = await this.#spool.appendTar(this.#runTar(null, signal), onBytes);
+    this.#copied = await this.#spool.appendTar(this.#runTar(null, true, signal), onBytes);
+    this.#assemble(this.#before.entries, (key) => this.#copied.get(key));
   }
 
-  /** Reads what changed since the first scan. Throws PAYLOAD_CHANGED if something still writes to it. */
+  /** Copies again what has changed, while the services still run. It gives the same promise as `copy`. */
+  async refresh(signal: AbortSignal): Promise<void> {
+    const scan = await scanTree(this.#options.root, this.#options.exclude, signal);
+    await awaitWriteBarrier(this.#options, scan.newestChangeMs, signal);
+    const names = [...this.#listChanged(scan.entries)].map(({ name }) => name);
+    for (const name of names) this.#copied.delete(toKey(name));
+    for (const [key, spooled] of await this.#recopy(names, true, signal)) this.#copied.set(key, spooled);
+    this.#before = scan;
+    this.#assemble(scan.entries, (key) => this.#copied.get(key));
+  }
+
+  /** Reads what changed since the last scan, and must come last. Throws PAYLOAD_CHANGED if something still writes to it. */
   async update(signal: AbortSignal): Promise<void> {
     const { root, exclude } = this.#options;
     const { entries } = await scanTree(root, exclude, signal);
@@ -74,26 +86,41 @@ export class StagedTar {
           patched.set(entry.name, await this.#patch(entry, previous, signal));
     }
     const names = [...changed].map(({ name }) => name).filter((name) => !patched.has(name));
-    const recopied =
-      names.length === 0 ? new Map<string, SpooledEntry>() : await this.#spool.appendTar(this.#runTar(names, signal));
+    const recopied = await this.#recopy(names, false, signal);
     await assertUnchanged(root, entries, changed);
-    const parts: (Range | number)[] = [];
-    for (const entry of entries.values()) {
-      const key = toKey(entry.name);
-      // Tar omits a changed entry without an error only if it is a socket or is excluded.
+    const takeSpooled = (key: string, entry: ScannedEntry): SpooledEntry | undefined => {
       const spooled = (changed.has(entry) ? recopied : this.#copied).get(key);
       recopied.delete(key);
-      for (const part of patched.get(entry.name) ?? (spooled ? [[spooled.start, spooled.end] as const] : [])) {
+      return spooled;
+    };
+    this.#assemble(entries, takeSpooled, patched);
+    if (recopied.size > 0) throw new Fault('PAYLOAD_FAILED', 'tar listed a file under an unexpected name');
+    this.#copied.clear();
+  }
+
+  async #recopy(names: readonly string[], isLive: boolean, signal: AbortSignal): Promise<Map<string, SpooledEntry>> {
+    this.notCaptured = [];
+    return names.length === 0 ? new Map() : this.#spool.appendTar(this.#runTar(names, isLive, signal));
+  }
+
+  #assemble(
+    entries: Scan['entries'],
+    findSpooled: (key: string, entry: ScannedEntry) => SpooledEntry | undefined,
+    patched?: ReadonlyMap<string, readonly (Range | number)[]>,
+  ): void {
+    const parts: (Range | number)[] = [];
+    for (const entry of entries.values()) {
+      // In a folder that holds still, tar omits an entry without an error only if it is a socket or is excluded.
+      const spooled = findSpooled(toKey(entry.name), entry);
+      for (const part of patched?.get(entry.name) ?? (spooled ? [[spooled.start, spooled.end] as const] : [])) {
         const last = parts.at(-1);
         if (typeof part === 'object' && typeof last === 'object' && last[1] === part[0])
           parts[parts.length - 1] = [last[0], part[1]];
         else parts.push(part);
       }
     }
-    if (recopied.size > 0) throw new Fault('PAYLOAD_FAILED', 'tar listed a file under an unexpected name');
     const sizeBytes = sumParts(parts);
     this.#parts = [...parts, Math.ceil((sizeBytes + 1024) / RECORD_BYTES) * RECORD_BYTES - sizeBytes];
-    this.#copied.clear();
   }
 
   get sizeBytes(): number {
@@ -101,7 +128,7 @@ export class StagedTar {
   }
 
   async *read(signal: AbortSignal): AsyncGenerator<Buffer> {
-    if (!this.#parts) throw new Error('a staged tar was read before it was updated');
+    if (!this.#parts) throw new Error('a staged tar was read before it was copied');
     for (const part of this.#parts) {
       if (typeof part === 'number') yield Buffer.alloc(part);
       else
@@ -169,18 +196,18 @@ export class StagedTar {
     return { header: Buffer.concat(chunks).subarray(0, layout.contentOffset), layout };
   }
 
-  /** Archives the whole folder while it may change, or else exactly the named entries. */
-  async *#runTar(names: readonly string[] | null, signal: AbortSignal): AsyncGenerator<Buffer> {
+  /** Archives the whole folder, or else exactly the named entries. With `isLive`, they may change meanwhile. */
+  async *#runTar(names: readonly string[] | null, isLive: boolean, signal: AbortSignal): AsyncGenerator<Buffer> {
     const { displayName, stallMs, onStall } = this.#options;
     yield* readTar(await this.#spawnTar(names, signal), {
       signal,
       displayName,
       stallMs,
       onStall,
-      allowChanging: names === null,
+      allowChanging: isLive,
       // The second scan finds every changed file by itself.
       onChanged: () => {},
-      onNotCaptured: (message) => void (names && this.notCaptured.push(message)),
+      onNotCaptured: (message) => void this.notCaptured.push(message),
     });
   }
 

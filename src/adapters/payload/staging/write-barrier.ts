@@ -8,7 +8,7 @@ import { TAR_ENVIRONMENT } from '../tar-command.ts';
  * A write within the timestamp tick of the previous one leaves the ctime as it is, and a write that has set the ctime
  * may still be copying its data. Ticks last up to a second.
  */
-const QUIET_MS = 1_100;
+export const QUIET_MS = 1_100;
 const SYNC_TIMEOUT_MS = 10 * 60_000;
 
 /** Call it after the scan and before the data is read. `newestChangeMs` is the newest ctime of that scan. */

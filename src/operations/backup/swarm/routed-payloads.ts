@@ -36,6 +36,11 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     read: (source, options) => forLocation(source).read(source, options),
     stage: async (source, options) => (await forLocation(source).stage?.(source, options)) ?? null,
     fingerprint: async (source, options) => (await forLocation(source).fingerprint?.(source, options)) ?? null,
+    async hold(source, options) {
+      const payloads = forLocation(source);
+      const unheld = () => ({ reading: payloads.read(source, options), isComplete: false, discard: async () => {} });
+      return payloads.hold?.(source, options) ?? unheld();
+    },
     measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
     assertReadable: async (source, options) => forLocation(source).assertReadable?.(source, options),
     findReadObstacle: async (source, options) =>
