@@ -89,7 +89,11 @@ export class RemoteMarkers {
       );
       return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
     } finally {
-      await this.#objects.remove(key).catch(() => {});
+      // With a key that may not delete, the marker would make every writer wait until it expires. An empty one does not.
+      await this.#objects
+        .remove(key)
+        .catch(() => this.#objects.write(key, new Uint8Array()))
+        .catch(() => {});
     }
   }
 
@@ -163,7 +167,7 @@ export class RemoteMarkers {
     const nowMs = marker.serverMs + (performance.now() - marker.writtenMs);
     const markers = await this.#objects.list(COLLECTOR_MARKERS);
     return markers
-      .filter((collector) => nowMs - collector.modifiedAtMs < COLLECTOR_TTL_MS)
+      .filter((collector) => collector.sizeBytes > 0 && nowMs - collector.modifiedAtMs < COLLECTOR_TTL_MS)
       .map((collector) => collector.key);
   }
 }
