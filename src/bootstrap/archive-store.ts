@@ -45,8 +45,13 @@ export function openArchiveStore(
     ...rest
   } = place.kind === 'dir'
     ? {
-        store: new DirStore({ directory: place.directory, holdsElsewhere, beforeAdding }),
-        repositories: [openFolderFiles(place.directory)] as const,
+        store: new DirStore({
+          directory: place.directory,
+          holdsElsewhere,
+          beforeAdding,
+          uploadLimit: tools.uploadLimit,
+        }),
+        repositories: [openFolderFiles(place.directory, tools.uploadLimit)] as const,
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere });
   const openRepository = (files: RepositoryFiles): StoreRepository =>

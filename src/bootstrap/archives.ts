@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
+import { UploadLimit } from '../adapters/archive/upload-limit.ts';
 import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
@@ -49,7 +50,7 @@ export function openArchiveBackend(
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
     (await repository?.contains(place)) ?? false;
   const recipients = options.recipients ?? [];
-  const open = (given: StoreLocation | undefined, replica?: string): OpenStore => {
+  const open = (given: StoreLocation | undefined, replica?: string, uploadBytesPerSecond?: number): OpenStore => {
     const at =
       given && given.kind !== 'dir' ? given : ({ kind: 'dir', directory: given?.directory ?? directory } as const);
     const location = at.kind === 'dir' ? at.directory : formatRemoteLocation(at);
@@ -57,15 +58,21 @@ export function openArchiveBackend(
       ...tools,
       recipients,
       stateDir,
+      uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
       wrap: (store) => withMemory(store, openStoreMemory(state, replica, location), { location, replica }),
     });
   };
   const { createCopier: _, ...main } = open(place);
-  const replicas = (options.replicas ?? []).map(({ name, place }) => {
-    const { createCopier, ...replica } = open(place, name);
-    return { name, ...replica, ...(repository ? { copySnapshots: createCopier(repository) } : {}) };
+  const replicas = (options.replicas ?? []).map(({ name, place, keep, uploadBytesPerSecond }) => {
+    const { createCopier, ...replica } = open(place, name, uploadBytesPerSecond);
+    return {
+      name,
+      ...(keep && { keep }),
+      ...replica,
+      ...(repository ? { copySnapshots: createCopier(repository) } : {}),
+    };
   });
   const own = withRepository(main.store, repository);
   const store = withReplicas(own, replicas);

@@ -3,6 +3,7 @@
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { SubmoduleAccess } from '../adapters/git/submodules/origins.ts';
 import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
+import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
 import type { HostAccessPolicy } from '../core/host-access/policy.ts';
@@ -110,7 +111,12 @@ export interface ArchiveOptions {
   /** Default: `archives` in the state directory. */
   readonly place?: StoreLocation;
   /** The secondary stores that receive a copy of each archive. */
-  readonly replicas?: readonly { readonly name: string; readonly place: StoreLocation }[];
+  readonly replicas?: readonly {
+    readonly name: string;
+    readonly place: StoreLocation;
+    readonly keep?: RetentionPolicy;
+    readonly uploadBytesPerSecond?: number;
+  }[];
   readonly helperImage?: string;
   readonly hostRoots?: readonly string[];
   readonly recipients?: readonly string[];

@@ -157,7 +157,7 @@ export class Controller {
 
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
-    this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
+    this.#replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
     this.#schedulers = new Map(
       this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),
     );

@@ -1,8 +1,10 @@
-// Copies archives to the replicas in the background. Each replica has its own backoff and never delays or fails a
-// backup.
+// Copies archives to the replicas in the background, and prunes those that have their own `keep`. Each replica has its
+// own backoff and never delays or fails a backup.
 import { asFault } from '../core/fault.ts';
 import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
+import { pruneReplicaIfDue } from '../operations/archive/prune-replica.ts';
+import { hasOwnRetention, type RetainingReplica } from '../operations/archive/replica-retention.ts';
 import {
   canRepairMainStore,
   isReplicaBehind,
@@ -10,17 +12,22 @@ import {
   replicateAndRecord,
 } from '../operations/archive/replicate.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import type { ArchiveStoreEntry } from '../ports/archive-store.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
 export const REPLICA_CHECK_MS = 30_000;
 /** How often each replica's actual contents are listed, even if the stored status says that it is complete. */
 const FULL_CHECK_MS = 6 * 3600_000;
+const PRUNABLE_FAILURES: readonly string[] = ['ARCHIVE_NO_SPACE', 'ARCHIVE_FAILED'];
 
 export interface ReplicationOptions {
   readonly deps: Dependencies;
   readonly emit: (level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
   readonly signal: AbortSignal;
+  /** Nothing is pruned without an accepted commit, which tells which stacks are declared and what requests need. */
+  readonly revision?: { readonly snapshot: FleetSnapshot | null };
 }
 
 export class Replication {
@@ -47,6 +54,7 @@ export class Replication {
               nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
             : status.failing.nextMs <= nowMs;
         if (replica && isDue && !signal.aborted) await this.#replicate(replica);
+        if (hasOwnRetention(replica) && !signal.aborted) await this.#prune(replica, listed);
       }
     } catch (error) {
       if (!signal.aborted)
@@ -55,6 +63,14 @@ export class Replication {
           message: `replicas: ${deps.redact(asFault(error, 'ARCHIVE_FAILED').message)}; will retry`,
         });
     }
+  }
+
+  async #prune(replica: RetainingReplica, listed: readonly ArchiveStoreEntry[]): Promise<void> {
+    const { deps, log, revision } = this.#options;
+    const failure = deps.state.archive.replicaFailures.get(replica.name);
+    // A replica that cannot be used is reported already. One that is full, or lacks a single archive, is still pruned.
+    if (!revision?.snapshot || (failure && !PRUNABLE_FAILURES.includes(failure.code))) return;
+    await pruneReplicaIfDue(deps, replica, revision.snapshot, listed, (message) => log({ level: 'info', message }));
   }
 
   async #replicate(replica: Parameters<typeof replicateAndRecord>[1]): Promise<void> {

@@ -1,5 +1,6 @@
 // The archive stores of a controller, and the keys that sign and verify their manifests.
 
+import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { ArchiveStore } from './archive-store.ts';
 import type { ArchivedFiles } from './archived-files.ts';
 import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
@@ -22,6 +23,8 @@ export interface Replica {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
+  /** How many archives of each stack it keeps. Without it, nothing prunes the replica by itself. */
+  readonly keep?: RetentionPolicy;
   /** Absent without a restic repository. */
   readonly copySnapshots?: SnapshotCopier;
 }

@@ -34,5 +34,6 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.stack.imageChecks,
     state.stack.jobs,
     state.archive.replicaFailures,
+    state.archive.replicaPrunes,
   ]),
 ];

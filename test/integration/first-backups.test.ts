@@ -1,5 +1,6 @@
 // The README's path on the real engine, with a controller that is started by hand: it ends with a tested archive.
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -38,6 +39,11 @@ beforeAll(async () => {
 });
 
 afterAll(() => fleet.dispose());
+
+it('gives the new replica a retention, and accepts the same answer again', async () => {
+  await setUp('--dry-run', `--offsite=${join(fleet.dir, 'offsite')}`);
+  expect(readFileSync(config, 'utf8')).toContain('monthly: 6');
+});
 
 it('announces no backup with --no-backup', async () => {
   expect(await setUp('--dry-run', '--no-backup')).not.toContain(STACK);

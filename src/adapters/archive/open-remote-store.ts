@@ -22,6 +22,7 @@ import { loadRoleCredentials, selectRole } from './s3/s3-role.ts';
 import type { SftpLogin } from './sftp/sftp-connection.ts';
 import { type HostKeys, parseKnownHosts, pinHostKey } from './sftp/sftp-host-key.ts';
 import { SftpObjects } from './sftp/sftp-objects.ts';
+import type { UploadLimit } from './upload-limit.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
@@ -30,6 +31,7 @@ export interface RemoteStoreDependencies extends KeyringOptions {
   readonly secret: (ref: string) => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
+  readonly uploadLimit?: UploadLimit | undefined;
 }
 
 /** Reads no file and opens no connection until the store is first used. */
@@ -74,7 +76,7 @@ export async function probeRemoteStore(
 function openSftpObjects(config: SftpStoreLocation, deps: RemoteStoreDependencies): SftpObjects {
   const { host, port, username, path } = config;
   const [hostKeys, login] = [() => loadHostKeys(config), () => loadSftpLogin(config, deps)];
-  return new SftpObjects({ config: { host, port, username, path, hostKeys, login } });
+  return new SftpObjects({ config: { host, port, username, path, hostKeys, login }, uploadLimit: deps.uploadLimit });
 }
 
 function openS3Objects(config: S3StoreLocation, deps: RemoteStoreDependencies): S3Objects {
@@ -89,6 +91,7 @@ function openS3Objects(config: S3StoreLocation, deps: RemoteStoreDependencies): 
       ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
       credentials: () => loadS3Credentials(config, deps),
       env: deps.env,
+      uploadLimit: deps.uploadLimit,
     },
   });
 }

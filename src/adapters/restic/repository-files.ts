@@ -7,6 +7,7 @@ import { asArchiveFault } from '../archive/archive-fault.ts';
 import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
 import { RESTIC_FOLDER, type RemoteObjects } from '../archive/remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, retryTransient } from '../archive/remote/retry.ts';
+import type { UploadLimit } from '../archive/upload-limit.ts';
 import { nullIfMissing } from '../files/errno.ts';
 
 /** restic writes packs of about 16 MiB. Files are held in memory, so this limits what a server can make us hold. */
@@ -53,7 +54,7 @@ export function openRemoteFiles(objects: RemoteObjects, storedFolder = RESTIC_FO
   };
 }
 
-export function openFolderFiles(storeDirectory: string): RepositoryFiles {
+export function openFolderFiles(storeDirectory: string, uploadLimit?: UploadLimit): RepositoryFiles {
   const root = join(storeDirectory, RESTIC_FOLDER);
   const access = <T>(verb: string, path: string, work: (fullPath: string) => Promise<T>): Promise<T> =>
     work(join(root, path)).catch((error: unknown) => {
@@ -63,7 +64,10 @@ export function openFolderFiles(storeDirectory: string): RepositoryFiles {
     url: root,
     getSize: (path) => access('look up', path, readSize),
     read: (path, fromByte, maxBytes) => access('read', path, (fullPath) => readRange(fullPath, fromByte, maxBytes)),
-    write: (path, bytes) => access('write', path, (fullPath) => writeDurably(join(root, TEMP_FOLDER), fullPath, bytes)),
+    write: (path, bytes) =>
+      access('write', path, (fullPath) =>
+        writeDurably(join(root, TEMP_FOLDER), fullPath, uploadLimit?.pace([bytes]) ?? bytes),
+      ),
     remove: (path) => access('remove', path, (fullPath) => rm(fullPath, { force: true })),
     list: (folder) => access('list', folder, listFiles),
   };
@@ -78,7 +82,11 @@ async function readRange(path: string, fromByte: number, maxBytes: number): Prom
   return Buffer.concat(await stream.toArray());
 }
 
-async function writeDurably(tempFolder: string, path: string, bytes: Uint8Array): Promise<void> {
+async function writeDurably(
+  tempFolder: string,
+  path: string,
+  bytes: Uint8Array | AsyncIterable<Uint8Array>,
+): Promise<void> {
   await createFolderDurably(tempFolder);
   const tempPath = join(tempFolder, randomBytes(12).toString('hex'));
   try {

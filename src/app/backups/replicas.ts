@@ -22,7 +22,7 @@ export interface ReplicaRun {
 }
 
 /** Returns the stored status of each replica, without contacting it. */
-export function listReplicas(ctx: OperationContext): readonly Omit<ReplicaStatus, 'has'>[] {
+export function listReplicas(ctx: OperationContext): readonly Omit<ReplicaStatus, 'has' | 'skipped'>[] {
   return listReplicaStatuses(ctx.deps).map(({ name, lastMs, failing }) => ({ name, lastMs, failing }));
 }
 

@@ -1,6 +1,7 @@
 // Parses the archive settings of windlass.yaml.
 import { resolve } from 'node:path';
 import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from '../../core/archive/store-config.ts';
+import { MIN_UPLOAD_RATE, parseUploadRate } from '../../core/archive/upload-rate.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
@@ -20,9 +21,11 @@ export function parseArchives(config: Controller | null): Pick<DependencyOptions
       ...(replicas.length === 0
         ? {}
         : {
-            replicas: replicas.map(({ name, ...store }) => ({
+            replicas: replicas.map(({ name, keep, uploadLimit, ...store }) => ({
               name,
               place: parseStore(store, `archives.replicas.${name}`),
+              ...(keep && { keep }),
+              ...(uploadLimit !== undefined && { uploadBytesPerSecond: parseUploadLimit(uploadLimit, name) }),
             })),
           }),
       ...(hostRoots ? { hostRoots: hostRoots.map((root) => resolve(root)) } : {}),
@@ -31,6 +34,14 @@ export function parseArchives(config: Controller | null): Pick<DependencyOptions
       ...(trustedKeys ? { trustedKeys } : {}),
     },
   };
+}
+
+function parseUploadLimit(text: string, replica: string): number {
+  const rate = parseUploadRate(text);
+  if (rate !== null && rate >= MIN_UPLOAD_RATE) return rate;
+  throw new UsageError(
+    `windlass.yaml: archives.replicas.${replica}.uploadLimit must be at least ${MIN_UPLOAD_RATE / 1024}KiB/s; remove it to upload without a limit`,
+  );
 }
 
 /** Like all paths in windlass.yaml, these are relative to the working directory. */

@@ -7,6 +7,9 @@ export interface RetentionPolicy {
   readonly monthly?: number;
 }
 
+/** What `setup` writes for a new replica. It reaches further back than a main store, for losses that are noticed late. */
+export const REPLICA_KEEP = { last: 3, daily: 7, weekly: 4, monthly: 6 } as const;
+
 /** Settings that a commit has tightened. They go on protecting the archives that existed then. */
 export interface FormerRetention {
   readonly keep: RetentionPolicy | null;

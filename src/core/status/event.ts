@@ -48,6 +48,7 @@ export type EventReason =
   | 'ProjectSkipped'
   | 'Recovered'
   | 'Rehearsed'
+  | 'ReplicaNotPruned'
   | 'Replicated'
   | 'ReplicationFailed'
   | 'Request'

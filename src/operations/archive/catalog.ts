@@ -1,14 +1,7 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
 
-import { findLastGoodArchives } from '../../core/archive/last-good.ts';
-import { findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type Manifest, type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
-import {
-  decideRetention,
-  type RetentionCandidate,
-  type RetentionDecision,
-  type RetentionInput,
-} from '../../core/archive/retention.ts';
+import type { RetentionDecision } from '../../core/archive/retention.ts';
 import { createNoArchiveFault, type SelectableArchive, selectArchive } from '../../core/archive/select-archive.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
@@ -16,22 +9,34 @@ import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
-import { listDumpProofs } from '../../state/dump-proofs.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
 import { getBackupSettings } from './backup-settings.ts';
 import { assertRestorableEntries } from './check-entries.ts';
+import { decideArchives } from './decide-archives.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { recordRetention } from './record-retention.ts';
+import {
+  findUnfinishedRecovery,
+  findWantedCopies,
+  hasOwnRetention,
+  type RetainingReplica,
+  recordPrunedCopy,
+  recordReplicaRetention,
+} from './replica-retention.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
 import { clearDamage, clearVerification, findDamage, verifyAndRecord } from './verification-records.ts';
 
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;
 
-type Archive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
+interface PruneFacts {
+  readonly entries: readonly ArchiveStoreEntry[];
+  readonly pins: ReadonlyMap<string, string>;
+  readonly isScheduled: boolean;
+}
 
 export interface ListedArchive {
   readonly listed: ArchiveStoreEntry;
@@ -67,6 +72,8 @@ export class ArchiveCatalog {
   readonly #archiveStore: ArchiveStore;
   readonly #replica: string | undefined;
   readonly #isReplica: boolean;
+  /** The replica, if it has its own `keep`. */
+  readonly #retaining: RetainingReplica | null;
 
   /** Operates on the named replica, or on the primary store by default. */
   constructor(deps: Dependencies, replica?: string) {
@@ -75,8 +82,9 @@ export class ArchiveCatalog {
     this.#replica = replica;
     this.#isReplica = replica !== undefined;
     this.#archives = deps.archives;
-    this.#archiveStore =
-      replica === undefined ? (deps.archives.own ?? deps.archives.store) : requireReplica(deps, replica).store;
+    const found = replica === undefined ? undefined : requireReplica(deps, replica);
+    this.#retaining = hasOwnRetention(found) ? found : null;
+    this.#archiveStore = found?.store ?? deps.archives.own ?? deps.archives.store;
   }
 
   /**
@@ -212,22 +220,12 @@ export class ArchiveCatalog {
     if (unreadable)
       for (const entry of entries)
         if (!pins.has(entry.id)) pins.set(entry.id, `${unreadable.id.slice(0, 12)}, which cannot be read`);
-    const byStack = new Map<string, Archive[]>();
-    for (const entry of entries)
-      if (entry.kind === 'archive' && (stack === undefined || entry.stack === stack))
-        byStack.set(entry.stack, [...(byStack.get(entry.stack) ?? []), entry]);
+    const recovery = this.#retaining && findUnfinishedRecovery(this.#deps, snapshot.fleet);
+    if (recovery) for (const { id } of entries) pins.set(id, recovery);
+    const stacks = new Set(entries.flatMap((entry) => (entry.kind === 'archive' ? entry.stack : [])));
     const decisions: (RetentionDecision & { stack: string })[] = [];
-    for (const [name, archives] of byStack) {
-      const declared = snapshot.fleet.stacks.get(name);
-      const settings = declared ? getBackupSettings(declared) : {};
-      if (isScheduled) recordRetention(this.#deps, name, settings, snapshot.revision.commit);
-      const former = (isScheduled && this.#deps.state.archive.retention.get(name)?.former) || [];
-      const found = await this.#decide(archives, {
-        keep: settings.keep ?? null,
-        former,
-        pins,
-        nowMs: this.#deps.clock.nowMs(),
-      });
+    for (const name of [...stacks].filter((name) => stack === undefined || name === stack)) {
+      const found = await this.#decide(snapshot, name, { entries, pins, isScheduled });
       decisions.push(...found.map((decision) => ({ ...decision, stack: name })));
     }
     if (!remove) return decisions;
@@ -245,6 +243,9 @@ export class ArchiveCatalog {
     } catch (error) {
       throw withRemovedArchives(removed, error);
     }
+    // This prune worked, so the controller's record of one that failed is outdated.
+    if (this.#retaining && !isScheduled && stack === undefined)
+      this.#deps.state.archive.replicaPrunes.delete(this.#retaining.name);
     return decisions;
   }
 
@@ -302,6 +303,7 @@ export class ArchiveCatalog {
     }
     const { state } = this.#deps;
     clearDamage(state, id, this.#replica);
+    if (this.#retaining) recordPrunedCopy(state, this.#retaining, id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);
@@ -359,57 +361,39 @@ export class ArchiveCatalog {
     state.archive.trustedKeys.put([...new Set([...known, key])]);
   }
 
-  #toRetentionCandidate({ id, madeAtMs, purpose }: Archive): RetentionCandidate {
-    return {
-      id,
-      madeAtMs,
-      purpose,
-      verifiedAtMs: this.#deps.state.archive.drilledAtMs.get(id),
-      readAtMs: this.#deps.state.archive.verifiedAtMs.get(id),
-      isDamaged: findDamage(this.#deps.state, id, this.#replica) !== null,
-    };
-  }
-
-  /** Losses are found from the manifests alone, because the state may have been lost together with the data. */
+  /** A replica's own `keep` takes the place of the stack's, so that no commit can shorten it. */
   async #decide(
-    archives: readonly Archive[],
-    rules: Omit<RetentionInput, 'archives'>,
+    snapshot: FleetSnapshot,
+    stack: string,
+    { entries, pins, isScheduled }: PruneFacts,
   ): Promise<readonly RetentionDecision[]> {
-    const candidates: RetentionCandidate[] = [];
-    const backups: (Manifest & { readonly id: string })[] = [];
-    const foreign: RetentionDecision[] = [];
-    for (const archive of archives) {
-      const { id } = archive;
-      try {
-        const { bytes, signature } = await this.#archiveStore.manifest(id);
-        this.#archives.check(bytes, signature);
-        const read = readManifest(bytes);
-        const candidate = this.#toRetentionCandidate(archive);
-        candidates.push(candidate);
-        if (read.kind === 'archive' && archive.purpose === 'backup' && !candidate.isDamaged)
-          backups.push({ id, ...read.manifest });
-      } catch (error) {
-        const { code } = asFault(error, 'ARCHIVE_FAILED');
-        if (code === 'ARCHIVE_UNTRUSTED')
-          foreign.push({
-            id,
-            isKept: true,
-            why: ['signed by a key that this controller does not trust, does not count toward `keep`'],
-          });
-        // Another process may have removed the archive since the listing.
-        else if (code !== 'ARCHIVE_MISSING') throw error;
-      }
+    const deps = this.#deps;
+    const declared = snapshot.fleet.stacks.get(stack);
+    const settings = declared ? getBackupSettings(declared) : {};
+    const stored = entries.flatMap((archive) =>
+      archive.kind === 'archive' && archive.stack === stack
+        ? { archive, store: this.#archiveStore, replica: this.#replica }
+        : [],
+    );
+    const nowMs = deps.clock.nowMs();
+    const replica = this.#retaining;
+    if (replica === null) {
+      if (isScheduled) recordRetention(deps, stack, settings, snapshot.revision.commit);
+      const former = (isScheduled && deps.state.archive.retention.get(stack)?.former) || [];
+      const rules = { keep: settings.keep ?? null, former, pins, nowMs, sparesOthers: false };
+      return await decideArchives(deps, this.#archives, stored, rules);
     }
-    const losses = rules.keep === null ? new Map<string, string>() : findLastBeforeLoss(backups);
-    const proofs = listDumpProofs(this.#deps.state, backups[0]?.stack ?? '');
-    const lastGood = rules.keep === null ? null : findLastGoodArchives(backups, proofs);
-    const own = candidates.map(({ id, ...candidate }) => ({
-      ...candidate,
-      id,
-      loss: losses.get(id),
-      lastGoodOf: lastGood?.get(id),
-    }));
-    return [...decideRetention({ ...rules, archives: own }), ...foreign];
+    const former = isScheduled && declared ? recordReplicaRetention(deps, replica, stack, settings) : [];
+    const rules = { keep: declared ? replica.keep : null, former, pins, nowMs, sparesOthers: true };
+    const decisions = await decideArchives(deps, this.#archives, stored, rules);
+    if (decisions.every(({ isKept }) => isKept)) return decisions;
+    const listings = { main: await (this.#archives.own ?? this.#archives.store).list(), copies: entries };
+    const wanted = await findWantedCopies(deps, this.#archives, replica, stack, listings);
+    return decisions.map(({ id, isKept, why }) =>
+      !isKept && wanted.has(id)
+        ? { id, isKept: true, why: ['needed together with the archives of the main store'] }
+        : { id, isKept, why },
+    );
   }
 
   /**

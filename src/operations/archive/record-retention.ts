@@ -6,16 +6,18 @@ import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import { formatInstant } from '../../core/spec/kinds/request.ts';
 import { toZonedSchedule } from '../../core/status/schedule.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { hasOwnRetention, recordReplicaRetention } from './replica-retention.ts';
 
 /** Call it before each backup, so that the settings under which an archive was made are known. */
-export function recordRetention(
-  deps: Dependencies,
-  stack: string,
-  { schedule, keep }: BackupConfig,
-  revision = '',
-): void {
+export function recordRetention(deps: Dependencies, stack: string, settings: BackupConfig, revision = ''): void {
   const { state, clock } = deps;
+  const { schedule, keep } = settings;
+  // A replica's own counts also depend on the schedule. Its history starts with its first copy or prune.
+  for (const replica of (deps.archives?.replicas ?? []).filter(hasOwnRetention))
+    if (state.archive.replicaRetention.get(toCopyId(replica.name, stack)) !== null)
+      recordReplicaRetention(deps, replica, stack, settings);
   const history = state.archive.retention.get(stack);
   const next = schedule === undefined || keep === undefined ? null : { schedule: toZonedSchedule(schedule).cron, keep };
   if (history !== null && canonicalText(history.current) === canonicalText(next)) return;

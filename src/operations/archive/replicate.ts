@@ -13,6 +13,7 @@ import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
+import { listSkippedCopies, updateSkippedCopies } from './replica-retention.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
 
 export interface ReplicaStatus {
@@ -22,6 +23,8 @@ export interface ReplicaStatus {
   readonly failing: FailingReplica | null;
   /** The IDs of the archives that the replica is known to have. */
   readonly has: ReadonlySet<string>;
+  /** The IDs of the archives that the replica does not get, because it would not keep them. */
+  readonly skipped: ReadonlySet<string>;
 }
 
 /** Reads only the stored state and contacts no replica. */
@@ -29,16 +32,17 @@ export function listReplicaStatuses({
   archives,
   state,
 }: Pick<Dependencies, 'archives' | 'state'>): readonly ReplicaStatus[] {
-  return (archives?.replicas ?? []).map(({ name }) => ({
-    name,
-    lastMs: state.archive.replicatedAtMs.get(name),
-    failing: state.archive.replicaFailures.get(name),
-    has: new Set(listKnownCopies(state, name)),
+  return (archives?.replicas ?? []).map((replica) => ({
+    name: replica.name,
+    lastMs: state.archive.replicatedAtMs.get(replica.name),
+    failing: state.archive.replicaFailures.get(replica.name),
+    has: new Set(listKnownCopies(state, replica.name)),
+    skipped: listSkippedCopies(state, replica),
   }));
 }
 
 export const isReplicaBehind = (state: State, status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
-  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry));
+  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry, status.skipped));
 
 /** Returns true if the replica has an archive that is damaged in the main store. */
 export const canRepairMainStore = (
@@ -50,10 +54,11 @@ export const canRepairMainStore = (
 const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
   entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
 
-/** A safety archive is left out unless it was restored, which makes it the last state of its stack. */
-const shouldReplicate = (state: State, entry: ArchiveStoreEntry): boolean =>
+/** A safety archive or a skipped backup is left out unless it was restored, which makes it the last state of its stack. */
+const shouldReplicate = (state: State, entry: ArchiveStoreEntry, skipped: ReadonlySet<string>): boolean =>
   entry.kind === 'archive'
-    ? entry.purpose === 'backup' || parseArchivePin(state.archive.pins.get(entry.id) ?? '')?.kind === 'restored'
+    ? (entry.purpose === 'backup' && !skipped.has(entry.id)) ||
+      parseArchivePin(state.archive.pins.get(entry.id) ?? '')?.kind === 'restored'
     : entry.kind === 'group';
 
 export interface ReplicationResult extends ArchiveCopyResult {
@@ -67,7 +72,7 @@ export interface ReplicationResult extends ArchiveCopyResult {
 export interface ReplicateOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
-  /** Copies and repairs only these archives, which may be safety archives. The default is every backup and group. */
+  /** Copies and repairs only these archives, which may be safety archives. The default is what the replica would keep. */
   readonly ids?: readonly string[];
 }
 
@@ -92,9 +97,8 @@ export async function replicate(
   const { signal, note = () => {} } = options;
   const from = archives.own ?? archives.store;
   const listed = await from.list();
-  const replicaIds = new Set(
-    (await replica.store.list()).flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])),
-  );
+  const copies = await replica.store.list();
+  const replicaIds = new Set(copies.flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])));
   await replica.encryption?.shareKeys();
   const primaryIds = new Set(listed.map((entry) => entry.id));
   state.archive.replicaOnlyIds.put(
@@ -108,9 +112,12 @@ export async function replicate(
   // Snapshots share data without sharing a digest, so after damage in any archive a new copy is read back.
   const copySnapshots: SnapshotCopier = async (blobs, { repair }) =>
     (await replica.copySnapshots?.(blobs, { signal, repair: repair || [...replicaIds].some(isCopyDamaged) })) ?? null;
+  const skipped = options.ids
+    ? new Set<string>()
+    : await updateSkippedCopies(deps, archives, replica, { main: listed, copies });
   const wanted =
     options.ids ??
-    listed.filter((entry) => shouldReplicate(state, entry) || isCopyDamaged(entry.id)).map(({ id }) => id);
+    listed.filter((entry) => shouldReplicate(state, entry, skipped) || isCopyDamaged(entry.id)).map(({ id }) => id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
   const copied: string[] = [];
   const failures: { id: string; code: string; message: string }[] = [];
@@ -151,7 +158,8 @@ export async function replicate(
         continue;
       }
     if (isCopyDamaged(id)) clearDamage(state, id, replica.name);
-    state.archive.replicaCopies.put(toCopyId(replica.name, id), clock.nowMs());
+    const copyId = toCopyId(replica.name, id);
+    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
   }
   return { replica: replica.name, ...sum, archives: copied, failures };
 }

@@ -1,5 +1,6 @@
 // The stored schedules, progress and results of backups and their replication.
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import type { RetentionPolicy } from '../../core/archive/retention.ts';
 import type { Schedule } from '../../core/status/schedule.ts';
 
 export interface BackupResult {
@@ -81,3 +82,18 @@ export type FailingReplica = FailingBackup;
 
 /** The progress record of a crashed group backup expires after this time. */
 export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;
+
+/** The main store's archives that a replica does not get, because this `keep` would prune them. */
+export interface ReplicaSkips {
+  readonly keep: RetentionPolicy;
+  readonly ids: readonly string[];
+}
+
+/** The controller's last attempt to prune a replica. */
+export interface ReplicaPrune {
+  readonly keep: RetentionPolicy;
+  readonly atMs: number;
+  /** When the last attempt began that covered all stacks. */
+  readonly fullAtMs: number;
+  readonly failure?: { readonly code: string; readonly message: string };
+}

@@ -1,7 +1,7 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { StateStore } from '../../ports/store.ts';
-import type { FailingReplica, GroupBackupProgress } from '../records/backup.ts';
+import type { FailingReplica, GroupBackupProgress, ReplicaPrune, ReplicaSkips } from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
 import type { ActiveProof } from '../records/dump-proof.ts';
 import type { SyntheticCommit } from '../records/synthetic-commit.ts';
@@ -51,6 +51,12 @@ export function defineArchiveScope(store: StateStore) {
     replicaOnlyIds: new Repository<readonly string[]>(store, 'replica-only/'),
     /** By replica name. */
     replicaFailures: new Repository<FailingReplica>(store, 'replica-failing/'),
+    /** By replica name. */
+    replicaSkips: new Repository<ReplicaSkips>(store, 'replica-skips/'),
+    /** By replica name. */
+    replicaPrunes: new Repository<ReplicaPrune>(store, 'replica-pruned/'),
+    /** The ID is `REPLICA/STACK`. */
+    replicaRetention: new Repository<RetentionHistory>(store, 'replica-retention/'),
     /** When the replica was found to have the archive. The ID is `REPLICA/ARCHIVE`. */
     replicaCopies: new Repository<number>(store, 'replica-has/'),
     /** When the replica's copy was found damaged. The ID is `REPLICA/ARCHIVE`. */

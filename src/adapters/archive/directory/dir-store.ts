@@ -37,6 +37,7 @@ import {
   summarizeManifest,
   verifyArchive,
 } from '../store-rules.ts';
+import type { UploadLimit } from '../upload-limit.ts';
 import {
   createFolderDurably,
   exists,
@@ -60,6 +61,7 @@ export interface DirStoreOptions {
   readonly nowMs?: () => number;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
+  readonly uploadLimit?: UploadLimit | undefined;
 }
 
 export class DirStore implements ArchiveStore {
@@ -68,6 +70,7 @@ export class DirStore implements ArchiveStore {
   readonly #manifests: string;
   readonly #writer: WriterFolder;
   readonly #beforeAdding: DirStoreOptions['beforeAdding'];
+  readonly #uploadLimit: UploadLimit | undefined;
   readonly #nowMs: () => number;
   readonly #isInRepository: (place: ResticLocation) => Promise<boolean>;
   /**
@@ -82,6 +85,7 @@ export class DirStore implements ArchiveStore {
     this.#manifests = join(options.directory, 'manifests');
     this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#withLock(work));
     this.#beforeAdding = options.beforeAdding;
+    this.#uploadLimit = options.uploadLimit;
     this.#nowMs = options.nowMs ?? Date.now;
     this.#isInRepository = options.holdsElsewhere ?? (async () => false);
   }
@@ -96,7 +100,8 @@ export class DirStore implements ArchiveStore {
       return await this.#writer.createTempPath();
     });
     try {
-      const blob = await writeBlobFile(tempPath, source, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
+      const chunks = this.#uploadLimit?.pace(source) ?? source;
+      const blob = await writeBlobFile(tempPath, chunks, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
       if (expected !== undefined && (blob.digest !== expected.digest || blob.sizeBytes !== expected.sizeBytes))
         throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
           data: { expected: expected.digest, found: blob.digest },

@@ -2,6 +2,7 @@
 import type { S3Client } from '@aws-sdk/client-s3';
 import { Fault } from '../../../core/fault.ts';
 import { createProxyOptions, type Environment, type ProxyOptions, S3_PROXY_VARIABLES } from '../../http/proxy.ts';
+import type { UploadLimit } from '../upload-limit.ts';
 import { cacheCredentials, type S3Credentials } from './s3-credentials.ts';
 
 const AGENT_OPTIONS = { keepAlive: true, maxSockets: 16 };
@@ -27,6 +28,7 @@ export interface S3Config {
   readonly credentials: () => Promise<S3Credentials>;
   /** The source of the proxy variables. Without it, the connection is direct. */
   readonly env?: Environment;
+  readonly uploadLimit?: UploadLimit | undefined;
 }
 
 export interface LoadedS3Client {

@@ -1,5 +1,6 @@
 // Sends AWS SDK commands to one bucket, with deadlines, retries and response limits. It follows no redirects.
 import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
 import type { $Command, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-s3';
 import { Fault } from '../../../core/fault.ts';
 import { asArchiveFault } from '../archive-fault.ts';
@@ -74,7 +75,9 @@ export class S3Connection {
     await this.load();
     const deadlineMs =
       this.#retry.deadlineMs * (isCopy ? COPY_DEADLINE_FACTOR : 1) + bodyBytes / this.#slowestBytesPerMs;
-    return await retryTransient(`${this.url}: ${summary}`, { ...this.#retry, deadlineMs }, signal, work);
+    const delayMs = bodyBytes === 0 ? 0 : (this.#config.uploadLimit?.getMaxDelayMs(bodyBytes) ?? 0);
+    const policy = { ...this.#retry, deadlineMs: deadlineMs + delayMs };
+    return await retryTransient(`${this.url}: ${summary}`, policy, signal, work);
   }
 
   /** Sends a command with no deadline other than `signal`. Throws TransientError if a retry may succeed. */
@@ -91,6 +94,11 @@ export class S3Connection {
     command.middlewareStack.add(
       (next, { commandName }) =>
         async (args) => {
+          // The request is signed and has its Content-Length by now, so its body can be sent in slices.
+          const request = args.request as { body?: unknown };
+          const { uploadLimit } = this.#config;
+          if (uploadLimit && request.body instanceof Uint8Array)
+            request.body = Readable.from(uploadLimit.pace([request.body]), { objectMode: false });
           const result = await next(args).catch((error: unknown) => {
             throw mapS3NetworkError(error, signal);
           });

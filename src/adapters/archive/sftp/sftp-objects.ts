@@ -15,6 +15,7 @@ import {
   type Upload,
 } from '../remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy, retryTransient, TransientError } from '../remote/retry.ts';
+import type { UploadLimit } from '../upload-limit.ts';
 import {
   hasSftpStatus,
   MAX_IN_FLIGHT_BYTES,
@@ -43,17 +44,20 @@ export interface SftpObjectsOptions {
   readonly retry?: RemoteRetryPolicy;
   /** Lets tests lower the listing limit. */
   readonly maxKeys?: number;
+  readonly uploadLimit?: UploadLimit | undefined;
 }
 
 export class SftpObjects implements RemoteObjects, SftpFileWriter {
   readonly url: string;
+  readonly uploadLimit: UploadLimit | undefined;
   readonly #root: string;
   readonly #connection: SftpConnection;
   readonly #retry: RemoteRetryPolicy;
   readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
 
-  constructor({ config, retry = DEFAULT_REMOTE_RETRY, maxKeys = MAX_LISTED_KEYS }: SftpObjectsOptions) {
+  constructor({ config, retry = DEFAULT_REMOTE_RETRY, maxKeys = MAX_LISTED_KEYS, uploadLimit }: SftpObjectsOptions) {
+    this.uploadLimit = uploadLimit;
     this.#root = config.path;
     this.#maxKeys = maxKeys;
     this.#retry = retry;
@@ -86,20 +90,22 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async write(key: string, bytes: Uint8Array): Promise<number> {
-    return await this.#withRetry(`cannot write ${key}`, async () => {
+    const put = async (): Promise<number> => {
       await this.#put(key, bytes);
       const stats = await this.#stat(key);
       if (stats === null) throw new TransientError('the file disappeared after it was written');
       return stats.mtime * 1000;
-    });
+    };
+    return await this.#withRetry(`cannot write ${key}`, put, bytes.length);
   }
 
   async create(key: string, bytes: Uint8Array): Promise<boolean> {
-    return await this.#withRetry(`cannot write ${key}`, async () => {
+    const putIfAbsent = async (): Promise<boolean> => {
       if ((await this.#stat(key)) !== null) return false;
       await this.#put(key, bytes);
       return true;
-    });
+    };
+    return await this.#withRetry(`cannot write ${key}`, putIfAbsent, bytes.length);
   }
 
   upload(tempKey: string, _target: unknown, signal: AbortSignal | undefined): Upload {
@@ -244,11 +250,12 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   // --- internals
 
-  async #withRetry<T>(summary: string, work: () => Promise<T>): Promise<T> {
+  async #withRetry<T>(summary: string, work: () => Promise<T>, bodyBytes = 0): Promise<T> {
     try {
       // Each request has its own deadline. This longer one limits the whole operation.
       const { deadlineMs } = this.#retry;
-      const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: deadlineMs * 10 };
+      const delayMs = bodyBytes === 0 ? 0 : (this.uploadLimit?.getMaxDelayMs(bodyBytes) ?? 0);
+      const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: deadlineMs * 10 + delayMs };
       return await retryTransient(`${this.url}: ${summary}`, policy, undefined, work);
     } catch (error) {
       throw this.#mapError(summary, error);

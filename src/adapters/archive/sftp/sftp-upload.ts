@@ -1,10 +1,12 @@
 // Streams a file to a temporary path on an SFTP server, with several packets in flight, and then renames it.
 import { createHash } from 'node:crypto';
 import type { Upload } from '../remote/remote-objects.ts';
+import type { UploadLimit } from '../upload-limit.ts';
 import { MAX_IN_FLIGHT_BYTES, PACKET_BYTES, type SftpHandle } from './sftp-connection.ts';
 
 /** The file operations that an upload needs. They throw TransientError, SftpStatusError or a Fault. */
 export interface SftpFileWriter {
+  readonly uploadLimit?: UploadLimit | undefined;
   openTempFile(key: string, signal: AbortSignal | undefined): Promise<SftpHandle>;
   writeAt(handle: SftpHandle, bytes: Buffer, offset: number, signal: AbortSignal | undefined): Promise<void>;
   syncAndClose(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void>;
@@ -41,6 +43,7 @@ export class SftpUpload implements Upload {
       for (let offset = 0; offset < chunk.length; offset += PACKET_BYTES) {
         // Copy the bytes, because the caller may reuse its buffer.
         const bytes = Buffer.from(chunk.subarray(offset, offset + PACKET_BYTES));
+        await this.#input.writer.uploadLimit?.admit(bytes.length);
         while (this.#inFlightBytes + bytes.length > MAX_IN_FLIGHT_BYTES) await Promise.race(this.#inFlight);
         this.#throwIfFailed();
         this.#send(handle, bytes);

@@ -18,6 +18,7 @@ import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
 import { checkRecovery } from './recovery-check.ts';
+import { checkReplicaRetention } from './replica-check.ts';
 import { checkSettings } from './settings-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
@@ -58,6 +59,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     await check(target.name, '', () =>
       doctorChecks.store(target, () => new ArchiveCatalog(ctx.deps, target.replica).list()),
     );
+  results.push(...(await checkReplicaRetention(ctx, results)));
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));

@@ -1,6 +1,7 @@
 // Asks for the off-site store and the recovery kit.
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { REPLICA_KEEP } from '../../../core/archive/retention.ts';
 import type { ArchiveStoreConfig } from '../../../core/archive/store-config.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { readRecipients } from '../../recipients.ts';
@@ -26,7 +27,10 @@ export async function askOffsite(interview: Interview): Promise<void> {
   const address = await answers.text('offsite', `Off-site store: ${FORMS}`, NONE);
   if (address === NONE) return;
   const replica = { name: REPLICA, ...(await askStore(interview, address)) };
-  draft.addNamed(['archives', 'replicas'], replicas, replica);
+  // A replica that exists keeps its own retention and limit, also if it has none.
+  const { keep: _keep, uploadLimit: _limit, ...existing } = replicas?.find(({ name }) => name === REPLICA) ?? {};
+  const added = { ...replica, keep: REPLICA_KEEP };
+  if (JSON.stringify(existing) !== JSON.stringify(replica)) draft.addNamed(['archives', 'replicas'], replicas, added);
   if (draft.text === text) return;
   await host.testReplica(draft, REPLICA);
   interview.pass('off-site', `${address} can be written`);

@@ -1,10 +1,11 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 
 import { type Static, Type } from 'typebox';
+import { UPLOAD_RATE_PATTERN } from '../../archive/upload-rate.ts';
 import { FORGE_KINDS } from '../../forge/address.ts';
 import { Duration, documentHeader, mapOf, Name, oneOf, scheduleOf, strict, Timeout, Url, Window } from './common.ts';
 import { Heartbeat, Receiver } from './receiver.ts';
-import { HostPath, StackReference } from './stack.ts';
+import { BackupSettings, HostPath, StackReference } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
@@ -313,7 +314,20 @@ const storeFields = {
 };
 
 const Replica = Type.Object(
-  { name: Name, ...storeFields },
+  {
+    name: Name,
+    ...storeFields,
+    keep: Type.Optional(
+      Type.Object(BackupSettings.properties.keep.properties, {
+        ...strict,
+        minProperties: 1,
+        description: 'how many archives of each stack the replica keeps; without it, the replica keeps all',
+      }),
+    ),
+    uploadLimit: Type.Optional(
+      Type.String({ pattern: UPLOAD_RATE_PATTERN, description: 'a rate such as "500KiB/s", "2MiB/s" or "20Mbit/s"' }),
+    ),
+  },
   { ...strict, description: 'another store that gets a copy of each archive' },
 );
 

@@ -1,0 +1,41 @@
+// Limits how fast this process writes to one replica. The limit is applied where the bytes leave, because pausing
+// between the large parts of an upload would still fill the uplink for seconds at a time.
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const SLICE_BYTES = 32 * 1024;
+/** Timers fire late, so a transfer may catch up on this much time. */
+const CATCH_UP_MS = 100;
+/** restic uploads five files at once, beside its lock and the markers of the store. */
+const MAX_PARALLEL_UPLOADS = 8;
+
+/** Parallel uploads share the limit, and take turns slice by slice. */
+export class UploadLimit {
+  readonly #bytesPerMs: number;
+  /** When the bytes that have been admitted so far are paid for. */
+  #paidAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(bytesPerSecond: number) {
+    this.#bytesPerMs = bytesPerSecond / 1000;
+  }
+
+  /** Resolves when this many bytes may be sent. */
+  async admit(sizeBytes: number): Promise<void> {
+    const nowMs = performance.now();
+    this.#paidAtMs = Math.max(this.#paidAtMs, nowMs - CATCH_UP_MS) + sizeBytes / this.#bytesPerMs;
+    if (this.#paidAtMs > nowMs) await sleep(this.#paidAtMs - nowMs);
+  }
+
+  async *pace(source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    for await (const chunk of source)
+      for (let offset = 0; offset < chunk.length; offset += SLICE_BYTES) {
+        const slice = chunk.subarray(offset, offset + SLICE_BYTES);
+        await this.admit(slice.length);
+        yield slice;
+      }
+  }
+
+  /** How long the limit can delay one upload. A deadline must allow for that, or it would blame the server. */
+  getMaxDelayMs(sizeBytes: number): number {
+    return ((sizeBytes + SLICE_BYTES) * MAX_PARALLEL_UPLOADS) / this.#bytesPerMs;
+  }
+}

@@ -1,0 +1,83 @@
+// Gathers what retention must know about the archives of one stack, from their manifests and from the state, and
+// decides which of them stay.
+
+import { findLastGoodArchives } from '../../core/archive/last-good.ts';
+import { findLastBeforeLoss } from '../../core/archive/lost-data.ts';
+import { type Manifest, readManifest } from '../../core/archive/manifest.ts';
+import {
+  decideRetention,
+  type RetentionCandidate,
+  type RetentionDecision,
+  type RetentionInput,
+} from '../../core/archive/retention.ts';
+import { asFault } from '../../core/fault.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { listDumpProofs } from '../../state/dump-proofs.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { findDamage } from './verification-records.ts';
+
+export type StackArchive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
+
+export interface StoredArchive {
+  readonly archive: StackArchive;
+  readonly store: ArchiveStore;
+  /** Undefined for the main store. */
+  readonly replica: string | undefined;
+}
+
+interface Rules extends Omit<RetentionInput, 'archives'> {
+  /** Also keeps the archives of other controllers whose keys are trusted, and does not count them. */
+  readonly sparesOthers: boolean;
+}
+
+/** Losses are found from the manifests alone, because the state may have been lost together with the data. */
+export async function decideArchives(
+  { state }: Dependencies,
+  keys: Pick<ArchiveBackend, 'sign' | 'check'>,
+  stored: readonly StoredArchive[],
+  { sparesOthers, ...rules }: Rules,
+): Promise<readonly RetentionDecision[]> {
+  const candidates: RetentionCandidate[] = [];
+  const backups: (Manifest & { readonly id: string })[] = [];
+  const foreign: RetentionDecision[] = [];
+  const spare = (id: string, signer: string): void =>
+    void foreign.push({ id, isKept: true, why: [`signed by ${signer}, does not count toward \`keep\``] });
+  const ownKey = sparesOthers ? getOwnKey(keys) : null;
+  for (const { archive, store, replica } of stored) {
+    const { id, madeAtMs, purpose } = archive;
+    try {
+      const { bytes, signature } = await store.manifest(id);
+      const signer = keys.check(bytes, signature);
+      if (ownKey !== null && signer !== ownKey) {
+        spare(id, 'another controller');
+        continue;
+      }
+      const read = readManifest(bytes);
+      const isDamaged = findDamage(state, id, replica) !== null;
+      const [verifiedAtMs, readAtMs] = [state.archive.drilledAtMs.get(id), state.archive.verifiedAtMs.get(id)];
+      candidates.push({ id, madeAtMs, purpose, verifiedAtMs, readAtMs, isDamaged });
+      if (read.kind === 'archive' && purpose === 'backup' && !isDamaged) backups.push({ id, ...read.manifest });
+    } catch (error) {
+      const { code } = asFault(error, 'ARCHIVE_FAILED');
+      if (code === 'ARCHIVE_UNTRUSTED') spare(id, 'a key that this controller does not trust');
+      // Another process may have removed the archive since the listing.
+      else if (code !== 'ARCHIVE_MISSING') throw error;
+    }
+  }
+  const losses = rules.keep === null ? new Map<string, string>() : findLastBeforeLoss(backups);
+  const proofs = listDumpProofs(state, backups[0]?.stack ?? '');
+  const lastGood = rules.keep === null ? null : findLastGoodArchives(backups, proofs);
+  const archives = candidates.map((candidate) => ({
+    ...candidate,
+    loss: losses.get(candidate.id),
+    lastGoodOf: lastGood?.get(candidate.id),
+  }));
+  return [...decideRetention({ ...rules, archives }), ...foreign];
+}
+
+/** A signature names the key that made it. */
+function getOwnKey(keys: Pick<ArchiveBackend, 'sign' | 'check'>): string {
+  const sample = new Uint8Array();
+  return keys.check(sample, keys.sign(sample));
+}

@@ -1,0 +1,54 @@
+// Applies a replica's own `keep` for the controller. A prune that fails is a warning, and never a failing replica,
+// because many off-site stores refuse deletions on purpose.
+
+import { canonicalText } from '../../core/archive/canonical-json.ts';
+import { asFault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { toCopyId } from '../../state/store-memory.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { ArchiveCatalog } from './catalog.ts';
+import { findUnfinishedRecovery, type RetainingReplica } from './replica-retention.ts';
+
+/** Grace periods and pins end without a new copy, and a store that refused a deletion may allow it by now. */
+const FULL_PRUNE_MS = 6 * 3600_000;
+
+/** Prunes the stacks that got a new copy, and all stacks from time to time. `main` lists the main store. */
+export async function pruneReplicaIfDue(
+  deps: Dependencies,
+  replica: RetainingReplica,
+  snapshot: FleetSnapshot,
+  main: readonly ArchiveStoreEntry[],
+  note: (line: string) => void,
+): Promise<void> {
+  const { state, clock } = deps;
+  const { name, keep } = replica;
+  if (findUnfinishedRecovery(deps, snapshot.fleet) !== null) return;
+  const atMs = clock.nowMs();
+  const last = state.archive.replicaPrunes.get(name);
+  const isCurrent =
+    last !== null && atMs - last.fullAtMs < FULL_PRUNE_MS && canonicalText(last.keep) === canonicalText(keep);
+  const isNewCopy = (id: string): boolean =>
+    (state.archive.replicaCopies.get(toCopyId(name, id)) ?? Number.NEGATIVE_INFINITY) >= (last?.atMs ?? 0);
+  const stacks = new Set(main.flatMap((entry) => (entry.kind === 'archive' && isNewCopy(entry.id) ? entry.stack : [])));
+  if (isCurrent && (last.failure || stacks.size === 0)) return;
+  const record = { keep, atMs, fullAtMs: isCurrent ? last.fullAtMs : atMs };
+  try {
+    const only = isCurrent && stacks.size === 1 ? [...stacks][0] : undefined;
+    const decisions = await new ArchiveCatalog(deps, name).prune(snapshot, only, true, { isScheduled: true });
+    for (const { id, stack, isKept, why } of decisions)
+      if (!isKept) note(`${name}: removed archive ${id.slice(0, 12)} of ${stack}: ${why.join(', ')}`);
+    state.archive.replicaPrunes.put(name, record);
+  } catch (error) {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    if (fault.code === 'CANCELLED') return;
+    const failure = { code: fault.code, message: deps.redact(fault.message) };
+    const message = `cannot prune replica ${name}, which still gets new archives: ${failure.message}`;
+    if (!last?.failure)
+      publishEvent(deps, { stack: FLEET, level: 'warning', reason: 'ReplicaNotPruned', message, revision: '' });
+    note(message);
+    state.archive.replicaPrunes.put(name, { ...record, failure });
+  }
+}
