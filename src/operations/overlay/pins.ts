@@ -17,13 +17,21 @@ export function arePinned(state: State, { stack, overlay }: Desired): boolean {
   return overlay.paths.every((path) => pins.get(path)?.location === join(overlay.directory, path));
 }
 
-/** Pins of mounts that this revision lacks are kept, because a rollback may bring the mounts back. */
-export async function pinMounts({ state, hostFiles }: Dependencies, { stack, overlay }: Desired): Promise<void> {
+/**
+ * `created` are the paths that the overlay did not have before this deploy. Pins of mounts that this revision lacks are
+ * kept, because a rollback may bring the mounts back.
+ */
+export async function pinMounts(
+  { state, hostFiles }: Dependencies,
+  { stack, overlay }: Desired,
+  created: readonly string[],
+): Promise<void> {
   if (!overlay) return;
   const pins = new Map(readPins(state, stack));
   for (const path of overlay.paths) {
     const location = join(overlay.directory, path);
-    pins.set(path, { location, inode: (await hostFiles.inspect(location))?.inode ?? '' });
+    const isNew = created.includes(path) || pins.get(path)?.isNew;
+    pins.set(path, { location, inode: (await hostFiles.inspect(location))?.inode ?? '', ...(isNew && { isNew }) });
   }
   state.stack.overlayPins.put(stack, [...pins]);
 }

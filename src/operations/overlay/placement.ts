@@ -2,12 +2,14 @@
 import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
+import type { MountSource } from '../../core/render/mounts/mount-sources.ts';
 import type { Variant } from '../../core/render/variant.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import type { Pin } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { createNotOnNodeFault } from '../mounted-files/remote-mounts.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
+import { startsInOverlay, wasCreatedForOtherStack } from './new-folders.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { readPins, wasReplacedByEmptyDirectory } from './pins.ts';
 
@@ -20,16 +22,20 @@ export interface RelativeMount {
 export interface PlacementContext {
   readonly deps: Dependencies;
   readonly stack: LoadedStack;
+  readonly fleet: LoadedFleet;
   readonly treeDir: string;
   readonly variant: Variant;
   /** True for a restore, clone or drill. */
   readonly isFromArchive: boolean;
 }
 
-/** Maps the paths that are used in place to their paths in the overlay. Throws OVERLAY_UNAVAILABLE or OVERLAY_CONFLICT. */
+/**
+ * Maps the paths that are used in place to their paths in the overlay. The paths of `mounts` are relative to the
+ * repository root. Throws OVERLAY_UNAVAILABLE or OVERLAY_CONFLICT.
+ */
 export async function placeMounts(
   context: PlacementContext,
-  mounts: readonly RelativeMount[],
+  mounts: readonly MountSource[],
 ): Promise<ReadonlyMap<string, string>> {
   const { deps, stack, variant } = context;
   // A sandbox may not even read the overlay.
@@ -48,7 +54,11 @@ export async function placeMounts(
     const pin = pins.get(path);
     if (!pin && mount.isWritable && (context.isFromArchive || isTrial)) continue;
     const isNested = [...placed.values()].some((outer) => isAtOrBelow(path, outer));
-    if (await (pin ? staysInOverlay(context, mount, pin) : entersOverlay(context, mount, isNested)))
+    // A folder inside another mount must be where that mount is.
+    const mayBeNew =
+      mount.isWritable &&
+      mounts.every((other) => (other.path === declared ? other.kind === 'bind' : !isAtOrBelow(declared, other.path)));
+    if (await (pin ? staysInOverlay(context, mount, pin) : entersOverlay(context, mount, { isNested, mayBeNew })))
       placed.set(declared, path);
   }
   return placed;
@@ -78,14 +88,16 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
     if (previous && !previous.isEmpty && previous.realPath !== current?.realPath)
       throw conflict(stack, pin.location, location);
   }
+  const isLive = deps.store.applied(stack.name)?.desired.overlay?.paths.includes(mount.path);
   if (current && !wasReplacedByEmptyDirectory(pin, current)) {
-    const isLive = deps.store.applied(stack.name)?.desired.overlay?.paths.includes(mount.path);
     if (!isLive && (await hasDataInState(context, mount))) throw conflict(stack, join(treeDir, mount.path), location);
     return true;
   }
   // The operator moved the data into the state directory, or replaced a read-only file with a committed one.
   if (await hasDataInState(context, mount)) return false;
   if (!mount.isWritable && stack.files.some((file) => file.path === mount.path)) return false;
+  // The deploy that was to create the folder has failed, or the stack was removed, so no service misses any data.
+  if (pin.isNew && !isLive) return hostFiles.overlay !== null && trackedBelow(stack.files, mount.path).length === 0;
   throw new Fault(
     'OVERLAY_UNAVAILABLE',
     `${stack.name} was deployed with ${pin.location}, which ${current ? 'was replaced by an empty directory' : 'no longer exists'}`,
@@ -93,7 +105,11 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
   );
 }
 
-async function entersOverlay(context: PlacementContext, mount: RelativeMount, isNested: boolean): Promise<boolean> {
+async function entersOverlay(
+  context: PlacementContext,
+  mount: RelativeMount,
+  { isNested, mayBeNew }: { readonly isNested: boolean; readonly mayBeNew: boolean },
+): Promise<boolean> {
   const { deps, stack, treeDir } = context;
   const { overlay } = deps.hostFiles;
   if (overlay === null) return false;
@@ -103,7 +119,8 @@ async function entersOverlay(context: PlacementContext, mount: RelativeMount, is
   // Unfinished edits in the checkout must not move a mount that is already served from git.
   if (isTracked && isDeployedFrom(context, inState)) return false;
   const info = await deps.hostFiles.inspect(location);
-  if (info === null && !isNested) return false;
+  if (info === null && !isNested) return mayBeNew && !isTracked && (await startsInOverlay(context, mount.path));
+  if (wasCreatedForOtherStack(context, mount.path)) return false;
   const hasData = async (): Promise<boolean> =>
     (await findLocalData(deps, { ...mount, location, files: stack.files })).length > 0;
   // A remote node cannot mount the controller's overlay. It uses git's files, or the copy that the operator made there.

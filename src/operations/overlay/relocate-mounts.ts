@@ -121,10 +121,10 @@ async function findOverlayMounts(
   request: ResolveRequest,
   sources: readonly MountSource[],
 ): Promise<readonly OverlayMount[]> {
-  const { stack, variant } = request;
+  const { stack, snapshot, variant } = request;
   const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
   const placed = await placeMounts(
-    { deps, stack, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
+    { deps, stack, fleet: snapshot.fleet, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
     sources,
   );
   const { overlay } = deps.hostFiles;

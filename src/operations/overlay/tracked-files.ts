@@ -9,6 +9,7 @@ import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { getSavedDir } from '../mounted-files/tracked-files.ts';
 import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { findLocalData, hasBlob } from './local-data.ts';
+import { createNewFolders } from './new-folders.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { arePinned, pinMounts } from './pins.ts';
 import { rememberOverlay } from './setting.ts';
@@ -80,7 +81,8 @@ export class OverlayRoot {
     await rememberOverlay(deps);
     const paths = listManagedPaths(deps, subject);
     if (paths.length === 0) return;
-    await pinMounts(deps, subject.resolved.desired);
+    const created = await createNewFolders(deps, subject, this.#directory, paths, signal);
+    await pinMounts(deps, subject.resolved.desired, created);
     const input = await this.describe(subject);
     const record = this.#read();
     const preexisting: string[] = [];

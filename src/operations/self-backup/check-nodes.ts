@@ -173,7 +173,7 @@ function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive |
   else if (applied.desired.overlay)
     state.stack.overlayPins.put(
       stack,
-      [...readPins(state, stack)].map(([path, { location }]) => [path, { location, inode: '' }]),
+      [...readPins(state, stack)].map(([path, pin]) => [path, { ...pin, inode: '' }]),
     );
   for (const { name } of applied.desired.volumes) state.volume.owners.delete(toVolumeKey(stack, name));
   state.forgetDeployment(stack);

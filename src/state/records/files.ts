@@ -11,6 +11,8 @@ export interface Pin {
   /** The absolute path of the mount source. */
   readonly location: string;
   readonly inode: string;
+  /** The overlay did not have the path, which a deploy of this stack introduced. */
+  readonly isNew?: true;
 }
 
 export interface OverlayRecord {

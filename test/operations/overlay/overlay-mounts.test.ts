@@ -1,5 +1,6 @@
 import {
   chmodSync,
+  chownSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -102,6 +103,79 @@ describe('an untracked mount source', () => {
     expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [{ repair: 'recreate' }] } }]);
     await converge();
     expect(sim.hidden).toContain('second-token');
+  });
+});
+
+describe('a data folder that exists nowhere yet', () => {
+  const makeCheckout = (): void => write(join(overlay, '.git/HEAD'), '');
+  const declareCopy = (): void =>
+    void sim.source.push({
+      'stacks/copy/stack.yaml': '{ apiVersion: windlass/v1, kind: Stack, files: [../shop/compose.yaml] }',
+    });
+
+  it.each([{}, { 'data/.gitkeep': '' }])('is created in a checkout, beside %j', async (files) => {
+    makeCheckout();
+    push({ 'compose.yaml': compose('./data:/data'), ...files });
+    await converge();
+    expect(await sources()).toEqual([inOverlay('data')]);
+    expect(statSync(inOverlay('data')).isDirectory()).toBe(true);
+    rmSync(inOverlay('data'), { recursive: true });
+    expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+  });
+
+  it.runIf(process.getuid?.() === 0)("belongs to its service, below folders of the checkout's owner", async () => {
+    makeCheckout();
+    chownSync(overlay, 4321, 4321);
+    const web = { image: 'windlass-test/busybox:1', user: '999', volumes: ['./data/db:/data'] };
+    push({ 'compose.yaml': JSON.stringify({ services: { web } }) });
+    await converge();
+    expect(['..', '.', 'data', 'data/db'].map((path) => statSync(inOverlay(path)).uid)).toEqual([
+      4321, 4321, 4321, 999,
+    ]);
+  });
+
+  it('stays in the state directory, with later folders, if the stack was deployed there', async () => {
+    push({ 'compose.yaml': compose('./data:/data') });
+    await converge();
+    makeCheckout();
+    expect(await sim.apply()).toBeNull();
+    push({ 'compose.yaml': compose('./data:/data', './more:/more') });
+    expect(await sources()).toEqual([inState('data'), inState('more')]);
+  });
+
+  it.each([
+    ['read-only', ['./data:/data:ro']],
+    ["outside the stack's folder", ['../data:/data']],
+    ['inside a mount from git', ['.:/app', './data:/data']],
+  ])('is not created in a checkout if it is %s', async (_name, volumes) => {
+    makeCheckout();
+    push({ 'compose.yaml': compose(...volumes) });
+    await converge();
+    expect(existsSync(join(overlay, 'stacks'))).toBe(false);
+  });
+
+  it('does not block the fix of a first deploy that failed, if it was removed meanwhile', async () => {
+    makeCheckout();
+    push({ 'compose.yaml': compose('./data:/data') });
+    sim.deps.state.stack.overlayPins.put('shop', [
+      ['stacks/shop/data', { location: inOverlay('data'), inode: '7', isNew: true }],
+    ]);
+    await converge();
+    expect(existsSync(inOverlay('data'))).toBe(true);
+  });
+
+  it('is not shared with a later stack of the same Compose file', async () => {
+    makeCheckout();
+    push({ 'compose.yaml': compose('./data:/data') });
+    await converge();
+    write(inOverlay('data/db'), 'rows');
+    push({ 'stack.yaml': '{ apiVersion: windlass/v1, kind: Stack }' });
+    declareCopy();
+    expect((await sim.apply())?.failures).toEqual(new Map());
+    expect(sim.world.container('shop-web-1').spec.mounts).toMatchObject([{ source: inOverlay('data') }]);
+    expect(sim.world.container('copy-web-1').spec.mounts).toMatchObject([
+      { source: expect.stringContaining(join(sim.dir, 'stacks/copy/tree')) },
+    ]);
   });
 });
 
