@@ -7,6 +7,7 @@ import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
+import { describeHeal } from '../operations/reconcile/describe-heal.ts';
 import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
 import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
@@ -90,7 +91,7 @@ export class PartialHealer {
         await this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
           repairDrift(ctx, heal, trigger, abort, superseded),
         );
-        reporter.emit(name, 'info', 'DriftHealed', deps.redact(changes));
+        reporter.emit(name, 'info', 'DriftHealed', await describeHeal(ctx.forStack(heal.stack).deps, heal));
       } catch (error) {
         reporter.logError(name, `cannot heal drift (${changes}): ${asFault(error, 'ENGINE_REFUSED').message}`);
         queue.hintAfter(name, RETRY_MS, 'schedule');

@@ -12,7 +12,13 @@ export type Outcome =
   /** A new desired state was deployed and has settled. */
   | { readonly kind: 'deployed' }
   /** Drift was repaired and the stack settled. `healsInARow` counts the heals of the last hour, including this one. */
-  | { readonly kind: 'healed'; readonly healsInARow: number; readonly changes: number }
+  | {
+      readonly kind: 'healed';
+      readonly healsInARow: number;
+      readonly changes: number;
+      /** Says what was undone, and how to keep it. */
+      readonly undone?: string;
+    }
   /** Drift was found but not repaired, because of the policy or because healing is in backoff until `healAtMs`. */
   | {
       readonly kind: 'drift-found';

@@ -115,7 +115,10 @@ function findDriftEvent(facts: StatusFacts, before: Condition | undefined, curre
     return before?.reason === 'PersistentDrift'
       ? null
       : { level: 'warning', reason: current.reason, message: current.message };
-  if (outcome.kind === 'healed') return { level: 'info', reason: 'DriftHealed', message: current.message };
+  if (outcome.kind === 'healed') {
+    const message = outcome.undone ? `${current.message}: ${outcome.undone}` : current.message;
+    return { level: 'info', reason: 'DriftHealed', message };
+  }
   if (outcome.kind === 'drift-found' && outcome.policy === 'warn')
     return before?.reason === 'DriftDetected'
       ? null

@@ -5,6 +5,7 @@ import { asFault, type Fault } from '../../core/fault.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../context.ts';
 import { conclude } from '../reconcile/conclude.ts';
+import { describeHeal } from '../reconcile/describe-heal.ts';
 import { observeAgain } from '../reconcile/observe-again.ts';
 import type { Policy } from '../reconcile/policy.ts';
 import type { StackFacts } from '../reconcile/stack-facts.ts';
@@ -43,7 +44,14 @@ export async function concludeDeploy(
     (current) => ({ current }),
     (observationError: unknown) => ({ current: null, observationError }),
   );
-  const concluded = { outcome, ...observed, next: healApplied && observed.current ? 'heal-applied' : null } as const;
+  const concluded: ConcludedDeploy = {
+    outcome:
+      outcome.kind === 'healed'
+        ? { ...outcome, undone: await describeHeal(ctx.forStack(evaluated.stack).deps, evaluated) }
+        : outcome,
+    ...observed,
+    next: healApplied && observed.current ? 'heal-applied' : null,
+  };
   if (!fault || !rollBack) return concluded;
   try {
     const isRecorded = await recordAutomaticRollback(ctx, observed.current ?? evaluated, fault);
