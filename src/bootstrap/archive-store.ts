@@ -1,21 +1,29 @@
-// Opens one archive store together with the restic repository that replication fills inside it. The main store reads
-// such a repository too, because a replica may take its place on a new host.
+// Opens one archive store together with the restic repositories inside it. The main store and the replicas have the same
+// layout, because a replica may take the main store's place on a new host.
 
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
+import { StoreRepositories } from '../adapters/restic/in-store/store-repositories.ts';
 import type { ResticRepository } from '../adapters/restic/repository.ts';
-import { openFolderFiles, type RepositoryFiles } from '../adapters/restic/repository-files.ts';
+import {
+  type OpenRepositoryFiles,
+  openFolderFiles,
+  type RepositoryFiles,
+} from '../adapters/restic/repository-files.ts';
 import { StoreRepository } from '../adapters/restic/store-repository.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
 import type { ArchiveStore } from '../ports/archive-store.ts';
 import type { SnapshotBlob, SnapshotCopier } from '../ports/blob-repository.ts';
+
+type StorePlace = S3StoreLocation | SftpStoreLocation | { readonly kind: 'dir'; readonly directory: string };
 
 export interface OpenStore {
   readonly store: ArchiveStore;
@@ -31,11 +39,13 @@ export interface StoreOptions extends RemoteStoreDependencies {
 }
 
 export function openArchiveStore(
-  place: S3StoreLocation | SftpStoreLocation | { readonly kind: 'dir'; readonly directory: string },
+  place: StorePlace,
   { stateDir, wrap = (store) => store, ...tools }: StoreOptions,
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
-    (await current.contains(location)) || ((await tools.holdsElsewhere?.(location)) ?? false);
+    location.node !== undefined
+      ? await nodes.contains(location)
+      : (await current.contains(location)) || ((await tools.holdsElsewhere?.(location)) ?? false);
   const beforeAdding = async (): Promise<void> => {
     if (place.kind === 'dir') await assertDurable(place.directory, stateDir);
   };
@@ -51,23 +61,35 @@ export function openArchiveStore(
           beforeAdding,
           uploadLimit: tools.uploadLimit,
         }),
-        repositories: [openFolderFiles(place.directory, tools.uploadLimit)] as const,
+        repositories: [(folder: string) => openFolderFiles(join(place.directory, folder), tools.uploadLimit)] as const,
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere });
-  const openRepository = (files: RepositoryFiles): StoreRepository =>
-    new StoreRepository({
-      files,
-      programs: { run, spawnStream },
-      cacheDirectory: join(stateDir, 'restic-cache'),
-      directory: join(stateDir, 'restic-copies', createHash('sha256').update(files.url).digest('hex').slice(0, 16)),
+  const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
+  const locateRecords = (kind: string, { url }: RepositoryFiles): string =>
+    join(stateDir, kind, createHash('sha256').update(url).digest('hex').slice(0, 16));
+  const openCopies = (openFiles: OpenRepositoryFiles): StoreRepository => {
+    const files = openFiles(RESTIC_FOLDER);
+    return new StoreRepository({ ...sessions, files, directory: locateRecords('restic-copies', files) });
+  };
+  const openNodes = (openFiles: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
+    new StoreRepositories({
+      ...sessions,
+      openFiles: (node) => openFiles(`${NODES_FOLDER}${node}/`),
+      formatAddress: (node) => (isEncrypted ? null : formatResticAddress(place, NODES_FOLDER + node)),
+      directory: locateRecords('restic-records', openFiles(NODES_FOLDER)),
+      isRemote: place.kind !== 'dir',
+      beforeAdding,
+      freeBytes: () => bare.freeBytes(),
     });
-  const current: StoreRepository = openRepository(currentFiles);
+  const current: StoreRepository = openCopies(currentFiles);
+  const nodes: StoreRepositories = openNodes(currentFiles, place.kind !== 'dir' && place.encrypt);
   const wrapped = wrap(bare);
-  const store = [current, ...formerFiles.map(openRepository)].reduce(withRepository, wrapped);
+  const former = formerFiles.flatMap((openFiles) => [openCopies(openFiles), openNodes(openFiles, false)]);
+  const store = [current, nodes, ...former].reduce(withRepository, wrapped);
   return {
     ...rest,
     // A snapshot belongs to one archive, so another cannot rely on it as it can on a blob.
-    store: { ...store, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
+    store: { ...store, repositories: nodes, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
     createCopier: (source) => async (blobs, options) => {
       await beforeAdding();
       // A blob is read before a snapshot, so one that exists is reused or replaced.
@@ -76,4 +98,12 @@ export function openArchiveStore(
       return lacking.length === 0 ? null : await source.copyTo(current, lacking, options);
     },
   };
+}
+
+function formatResticAddress(place: StorePlace, folder: string): string {
+  if (place.kind === 'dir') return join(place.directory, folder);
+  // After the host, a second slash starts an absolute path.
+  if (place.kind === 'sftp') return `sftp://${place.username}@${place.host}:${place.port}/${join(place.path, folder)}`;
+  const endpoint = place.endpoint?.replace(/\/+$/, '') ?? `s3.${place.region}.amazonaws.com`;
+  return `s3:${endpoint}/${join(place.bucket, place.prefix, folder)}`;
 }

@@ -14,6 +14,7 @@ import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import { ResticRepository } from '../adapters/restic/repository.ts';
+import { readRange } from '../adapters/restic/repository-files.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
@@ -97,6 +98,7 @@ export function openArchiveBackend(
     exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),
     importFrom: (path, signal, extraKeys) =>
       importArchive(store, streamRegularFile(path), {
+        readRange: (fromByte, maxBytes) => readRange(path, fromByte, maxBytes),
         signal,
         check: (bytes, signature) => void check(bytes, signature, extraKeys),
       }),

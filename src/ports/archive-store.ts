@@ -1,6 +1,6 @@
 // A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { BlobRef } from '../core/archive/manifest.ts';
-import type { TreeReader } from './blob-repository.ts';
+import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
 
 export interface StoredManifest {
   readonly id: string;
@@ -47,6 +47,8 @@ export interface ArchiveIntegrity {
   /** The number of distinct blobs that were read. For a group this covers all members. */
   readonly blobs: number;
   readonly sizeBytes: number;
+  /** Set if only a part of a large restic snapshot was read. */
+  readonly sampled?: true;
   /** The missing or damaged blobs and member manifests. Empty if the archive is intact. */
   readonly wrong: readonly {
     readonly digest: string;
@@ -74,7 +76,8 @@ export interface ArchiveStore {
   /** Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the digest does not match. */
   readBlob(digest: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /** Reads the payloads of the format `restic`, which `readBlob` cannot. Absent if the store has no repositories. */
-  readonly trees?: TreeReader;
+  readonly trees?: TreeReader | undefined;
+  readonly repositories?: NodeRepositories | undefined;
   /** Ends the protection of blobs that no manifest of this writer will reference. */
   release(digests: readonly string[]): Promise<void>;
 
@@ -99,8 +102,8 @@ export interface ArchiveStore {
    * If a manifest is unreadable, its blobs are unknown, so this throws ARCHIVE_DAMAGED and removes nothing.
    */
   collect(pins?: Iterable<string>): Promise<CollectedBlobs>;
-  /** Reads and checks every blob. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED only for the manifest itself. */
-  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity>;
+  /** Reads and checks every blob, and by default a sample of each large snapshot. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED only for the manifest itself. */
+  verify(id: string, signal?: AbortSignal, depth?: VerificationDepth): Promise<ArchiveIntegrity>;
   /** Returns the free space, or null if it is unknown. */
   freeBytes(): Promise<number | null>;
   /** Releases all blobs of this writer that no manifest references. The store remains usable. */

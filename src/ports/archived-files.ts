@@ -1,6 +1,12 @@
 // Reads single files out of the payloads of an archive. It never uses an engine.
 import type { PayloadRecord } from '../core/archive/payload.ts';
-import type { TarEntry } from '../core/archive/tar-listing.ts';
+import type { TarEntry, TarLayout } from '../core/archive/tar-listing.ts';
+
+/** Receives each entry, followed by its content in pieces. */
+export interface EntryVisitor {
+  onEntry(entry: TarEntry, layout: Pick<TarLayout, 'extents'>): void;
+  onContent(bytes: Buffer): void;
+}
 
 export interface ExtractionSummary {
   /** The number of files and links. */
@@ -21,6 +27,8 @@ export interface Extraction {
     payload: PayloadRecord,
     place: (name: string) => string | null,
   ): Promise<void>;
+  /** Like `addPayload`, for the entries of a restic snapshot, which `scan` presents. */
+  addTree(scan: (visitor: EntryVisitor) => Promise<void>, place: (name: string) => string | null): Promise<void>;
   /** Adds a file that only its owner can read. */
   addSecretFile(path: string, bytes: Uint8Array): void;
   /** Moves the files into place and returns their outermost paths. Throws PAYLOAD_EXISTS instead of replacing one. */

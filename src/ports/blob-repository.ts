@@ -1,7 +1,8 @@
-// A deduplicating blob store for large or frequently archived data. It allows one writer at a time.
+// The restic repositories that hold large or frequently archived data: those inside a store, and that of `archives.restic`.
 import type { BlobRef } from '../core/archive/manifest.ts';
-import type { PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
+import type { NodePayload, PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
 import type { TarEntry } from '../core/archive/tar-listing.ts';
+import type { EntryVisitor } from './archived-files.ts';
 import type { StoredTree, TreeRepository } from './trees.ts';
 
 export interface RepositoryPutResult {
@@ -16,12 +17,56 @@ export interface NodeWriter {
   readonly tags: readonly string[];
 }
 
-/** Reads payloads of the format `restic`. The methods throw ARCHIVE_MISSING or ARCHIVE_DAMAGED. */
+export interface SnapshotAddress {
+  /** The value for restic's `-r`, or null if the repository's files are encrypted with age. */
+  readonly repository: string | null;
+  readonly snapshot: string;
+}
+
+export interface SnapshotCheck {
+  readonly sizeBytes: number;
+  /** Not all of the snapshot was read. */
+  readonly isSample: boolean;
+}
+
+/**
+ * How much of a large restic snapshot is read: nothing, a part that changes with each call, or everything. Blobs and small
+ * snapshots are always read in full.
+ */
+export type VerificationDepth = 'quick' | 'sample' | 'full';
+
+/**
+ * Reads the snapshots in the repositories inside a store. A `path` is relative to the volume or folder, whose root is ''.
+ * The methods throw ARCHIVE_MISSING or ARCHIVE_DAMAGED.
+ */
 export interface TreeReader {
+  /** Returns null if the store does not have the snapshot. */
+  locate(location: ResticLocation, signal?: AbortSignal): Promise<SnapshotAddress | null>;
   /** Finds the payload's snapshot, which no prune touches until `work` has ended. */
   withTree<T>(payload: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T>;
-  /** Yields the entries at and below `path`, where '' is the root. It reads the content of no file. */
+  /** Yields the entries at and below `path`. It reads the content of no file. */
   list(payload: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry>;
+  /** Presents the entries at and below `path` with their content. */
+  scan(payload: PayloadRecord, path: string, visitor: EntryVisitor, signal: AbortSignal): Promise<void>;
+  verify(payload: PayloadRecord, depth: VerificationDepth, signal?: AbortSignal): Promise<SnapshotCheck>;
+}
+
+export type SnapshotSource = Pick<TreeReader, 'withTree'> & Partial<Pick<TreeReader, 'verify'>>;
+
+/** Writes to the repositories inside a store, of which each node has its own. They are created on first use. */
+export interface NodeRepositories extends Pick<BlobRepository, 'read'> {
+  /** Several backups may write at once. Throws like `BlobRepository.open`. */
+  open(stack: string, signal: AbortSignal): Promise<BlobWriter>;
+  /** Sends only the data that this store lacks. With `repair`, it reads the copies back and replaces what is damaged. */
+  copyFrom(
+    payloads: readonly NodePayload[],
+    options: {
+      readonly source: SnapshotSource;
+      readonly stack: string;
+      readonly repair: boolean;
+      readonly signal: AbortSignal;
+    },
+  ): Promise<CopiedSnapshots>;
 }
 
 export interface BlobWriter {
@@ -37,9 +82,9 @@ export interface BlobWriter {
    * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`. Absent
    * for the repository of `archives.restic`, which only this host can reach.
    */
-  openNode?(node: string, signal: AbortSignal): Promise<NodeWriter>;
+  readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
   /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
-  close(): void;
+  close(): void | Promise<void>;
 }
 
 /** Every method may throw RESTIC_UNFIT, REPOSITORY_REFUSED, ARCHIVE_FAILED or CANCELLED. */
@@ -70,8 +115,10 @@ export interface BlobRepository {
 }
 
 /** What an archive store needs of a repository that holds some of its payloads. */
-export interface SnapshotReader
-  extends Pick<BlobRepository, 'contains' | 'read' | 'markReferenced' | 'markUnreferenced' | 'collect'> {
+export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read' | 'markUnreferenced' | 'collect'> {
+  /** Set for the repositories inside the store, which hold exactly the snapshots that name a node. */
+  readonly trees?: TreeReader;
+  markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
   /** A cheap check for a repository that most stores do not have. */
   exists?(): Promise<boolean>;
 }

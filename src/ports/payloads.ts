@@ -3,6 +3,7 @@
 import type { PayloadRecord } from '../core/archive/payload.ts';
 import type { PayloadPart } from '../core/archive/payload-part.ts';
 import type { DataLocation, DataMover } from './data-mover.ts';
+import type { OpenCaptureOptions, TreeCapture } from './trees.ts';
 
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
@@ -187,6 +188,11 @@ export interface Payloads extends DataMover {
   fingerprint?(source: PayloadSource, options: FingerprintPayloadOptions): Promise<PayloadFingerprint | null>;
   /** Like `read`, but reads at once. */
   hold?(source: PayloadSource, options: ReadPayloadOptions): Promise<HeldPayload>;
+  /** Lets restic walk the data on its node. After an obstacle, the caller reads a tar instead. */
+  openCapture?(
+    source: PayloadSource,
+    options: OpenCaptureOptions,
+  ): Promise<TreeCapture | { readonly obstacle: string }>;
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
   /** Throws the Fault for what `findReadObstacle` describes. */

@@ -1,6 +1,7 @@
 // Exports and imports one archive (.bak) or a group of archives (.bkg) as a portable tar file. The signed manifests
 // come first, so an import checks signatures before it reads a blob, and accepts only blobs that a manifest references.
-// An imported archive is listed only after every digest has been verified.
+// An imported archive is listed only after every digest has been verified. The restic snapshots of volumes and folders
+// come last, as a restic repository of their own.
 import {
   type BlobRef,
   listManifestBlobs,
@@ -9,17 +10,25 @@ import {
   type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
+import { isNodePayload, type NodePayload } from '../../core/archive/payload.ts';
 import { toStream } from '../../core/async/to-stream.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from '../../ports/archive-store.ts';
+import type { CopiedSnapshots } from '../../ports/blob-repository.ts';
+import { exportSnapshots, type FileExtent, openExportedSnapshots } from '../restic/in-store/portable-repository.ts';
 import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
 import { type EnvelopeFile, hostileArchiveFault, readEnvelope, writeEnvelope } from './tar-envelope.ts';
 import { untilAborted } from './until-aborted.ts';
 
 /** Limits the total size of a group's manifests, which stay in memory until all blobs are stored. */
 const MAX_MANIFESTS_BYTES = 128 * 1024 * 1024;
+/** That is about 16 TB of packs. */
+const MAX_REPOSITORY_FILES = 1_000_000;
+const REPOSITORY_FILE = /^restic\/(config|(?:data\/[0-9a-f]{2}|index|keys|snapshots)\/[0-9a-f]{64})$/;
 
 export interface ArchiveImportOptions {
+  /** Reads a part of the imported file again. An archive with restic snapshots needs it. */
+  readonly readRange?: (fromByte: number, maxBytes: number) => Promise<Uint8Array | null>;
   readonly signal?: AbortSignal;
   /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
@@ -37,8 +46,8 @@ export interface ArchiveImportResult {
 }
 
 /**
- * Streams a .bak, or a .bkg if `id` is a group archive. The output is deterministic. Throws ARCHIVE_MISSING or
- * ARCHIVE_DAMAGED; the partial output then has no end marker and cannot be imported.
+ * Streams a .bak, or a .bkg if `id` is a group archive. Without snapshots, the output is deterministic. Throws
+ * ARCHIVE_MISSING or ARCHIVE_DAMAGED; the partial output then has no end marker and cannot be imported.
  */
 export async function* exportArchive(
   store: ArchiveStore,
@@ -56,8 +65,10 @@ async function* listExportFiles(
   const stored = await store.manifest(id);
   const parsed = readManifest(stored.bytes);
   const blobs = new Map<string, BlobRef>();
+  const trees: NodePayload[] = [];
   const addBlobs = (manifest: ParsedArchive | ParsedGroup) => {
-    for (const blob of listManifestBlobs(manifest)) blobs.set(blob.digest, blob);
+    for (const blob of listPlainBlobs(manifest)) blobs.set(blob.digest, blob);
+    trees.push(...listTrees(manifest));
   };
   addBlobs(parsed);
   yield* manifestFiles(parsed.kind === 'group' ? 'group' : 'manifest', stored);
@@ -68,7 +79,24 @@ async function* listExportFiles(
   }
   for (const { digest, sizeBytes } of [...blobs.values()].sort((a, b) => (a.digest < b.digest ? -1 : 1)))
     yield { name: `blobs/${digest}`, sizeBytes, content: store.readBlob(digest, signal) };
+  if (trees.length === 0) return;
+  if (!store.trees) throw noRepositoriesFault();
+  for await (const { path, bytes } of exportSnapshots(store.trees, trees, signal))
+    yield { name: `restic/${path}`, sizeBytes: bytes.length, content: toStream(bytes) };
 }
+
+const listTrees = (parsed: ParsedArchive | ParsedGroup): readonly NodePayload[] =>
+  parsed.kind === 'group'
+    ? []
+    : parsed.manifest.payloads.filter(isNodePayload).filter(({ format }) => format === 'restic');
+
+/** A dump or a tar is exported as a blob, wherever it is stored. */
+function listPlainBlobs(parsed: ParsedArchive | ParsedGroup): readonly BlobRef[] {
+  const trees = new Set(listTrees(parsed).map(({ blob }) => blob.digest));
+  return listManifestBlobs(parsed).filter(({ digest }) => !trees.has(digest));
+}
+
+const noRepositoriesFault = (): Fault => new Fault('REPOSITORY_REFUSED', 'this store cannot hold restic snapshots');
 
 function* manifestFiles(name: string, { bytes, signature }: StoredManifest): Generator<EnvelopeFile> {
   const text = Buffer.from(signature, 'utf8');
@@ -111,10 +139,20 @@ export async function importArchive(
       await store.putBlob(file.content, options.signal, blob);
       sizeBytes += blob.sizeBytes;
     }
-    const extra = await files.next();
-    if (!extra.done) throw hostileArchiveFault(`contains ${extra.value.name}, which none of its manifests references`);
+    const hasTrees = [first, ...members].some(({ read }) => listTrees(read).length > 0);
+    const extents = new Map<string, FileExtent>();
+    for await (const { name, content, ...extent } of files) {
+      const path = hasTrees && extents.size < MAX_REPOSITORY_FILES ? REPOSITORY_FILE.exec(name)?.[1] : undefined;
+      if (path === undefined) throw hostileArchiveFault(`contains ${name}, which none of its manifests references`);
+      extents.set(path, extent);
+      sizeBytes += extent.sizeBytes;
+      for await (const _ of content);
+    }
     // Store the members first, so that a group never references a missing archive.
-    for (const { bytes, signature } of [...members, first]) await store.putManifest(bytes, signature);
+    for (const { read, bytes, signature } of [...members, first]) {
+      const copied = await importTrees(store, read, extents, options);
+      await store.putManifest(bytes, signature).finally(() => copied?.release());
+    }
     return {
       kind: first.read.kind,
       id: first.read.id,
@@ -134,6 +172,20 @@ export async function importArchive(
     // Do not await this: the source may hang, and its result no longer matters.
     files.return(undefined).catch(() => {});
   }
+}
+
+/** restic copies only what the signed tree IDs lead to, and checks each piece against its digest. */
+async function importTrees(
+  { repositories }: ArchiveStore,
+  parsed: ParsedArchive | ParsedGroup,
+  extents: ReadonlyMap<string, FileExtent>,
+  { readRange, signal = new AbortController().signal }: ArchiveImportOptions,
+): Promise<CopiedSnapshots | null> {
+  const trees = listTrees(parsed);
+  if (parsed.kind === 'group' || trees.length === 0) return null;
+  if (!repositories || !readRange) throw noRepositoriesFault();
+  const source = await openExportedSnapshots(extents, readRange, trees, signal);
+  return await repositories.copyFrom(trees, { source, stack: parsed.manifest.stack, repair: true, signal });
 }
 
 async function readManifests(
@@ -206,7 +258,7 @@ async function readSmallFile(file: EnvelopeFile, maxBytes: number): Promise<Uint
 }
 
 function indexBlobs(blobs: Map<string, BlobRef>, parsed: ParsedArchive | ParsedGroup): void {
-  for (const blob of listManifestBlobs(parsed)) {
+  for (const blob of listPlainBlobs(parsed)) {
     const known = blobs.get(blob.digest);
     if (known !== undefined && known.sizeBytes !== blob.sizeBytes)
       throw hostileArchiveFault(`declares two different sizes for blob ${blob.digest}`);

@@ -9,10 +9,10 @@ import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { getErrnoCode } from '../files/errno.ts';
-import { openRemoteFiles, type RepositoryFiles } from '../restic/repository-files.ts';
+import { type OpenRepositoryFiles, openRemoteFiles } from '../restic/repository-files.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
-import { ENCRYPTED_RESTIC } from './encryption/layout.ts';
+import { toEncryptedFolder } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
@@ -41,8 +41,8 @@ export function openRemoteStore(
 ): {
   readonly store: ArchiveStore;
   readonly encryption: StoreEncryption | null;
-  /** The first gets new snapshots. An encrypted store may have another from the time before. */
-  readonly repositories: readonly [RepositoryFiles, ...RepositoryFiles[]];
+  /** The first gets new snapshots. An encrypted store may have others from the time before. */
+  readonly repositories: readonly [OpenRepositoryFiles, ...OpenRepositoryFiles[]];
 } {
   const { holdsElsewhere, identity, recipients, redactor } = deps;
   const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
@@ -52,8 +52,9 @@ export function openRemoteStore(
     ...(holdsElsewhere ? { holdsElsewhere } : {}),
     objects: current,
   });
-  if (encryption === null) return { store, encryption, repositories: [openRemoteFiles(current)] };
-  return { store, encryption, repositories: [openRemoteFiles(current, ENCRYPTED_RESTIC), openRemoteFiles(objects)] };
+  if (encryption === null) return { store, encryption, repositories: [(folder) => openRemoteFiles(current, folder)] };
+  const openEncrypted: OpenRepositoryFiles = (folder) => openRemoteFiles(current, folder, toEncryptedFolder(folder));
+  return { store, encryption, repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder)] };
 }
 
 /** Throws unless this controller can list the store, and write and delete in it. It creates no key. */

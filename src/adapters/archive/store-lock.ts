@@ -1,4 +1,4 @@
-// Exclusive file locks, which serialise changes to an archive store and show whether a writer is still running. They
+// File locks, which serialise changes to an archive store and show whether a writer is still running. They
 // use SQLite's locking on empty files, so the kernel releases them when a process exits, and they work across
 // containers that share the directory.
 import { statfs } from 'node:fs/promises';
@@ -14,14 +14,21 @@ export interface HeldLock {
   release(): void;
 }
 
+const LOCK_STATEMENTS = {
+  /** Admits one holder. It must not be mixed with the other two modes on one file. */
+  single: 'PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE;',
+  shared: 'BEGIN; SELECT count(*) FROM sqlite_master;',
+  exclusive: 'PRAGMA journal_mode=MEMORY; BEGIN EXCLUSIVE;',
+};
+
 /** Returns null if the lock is already held. Creates the file if needed. */
-export async function tryLock(path: string): Promise<HeldLock | null> {
+export async function tryLock(path: string, mode: keyof typeof LOCK_STATEMENTS = 'single'): Promise<HeldLock | null> {
   // SQLite's calls are synchronous. A network share answers this call from no cache, so a hung one is waited for here.
   await statfs(dirname(path)).catch(() => {});
   const database = new DatabaseSync(path, { timeout: 0 });
   try {
     // Keep the journal in memory, so that archives can still be removed when the disk is full.
-    database.exec('PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE;');
+    database.exec(LOCK_STATEMENTS[mode]);
     return { release: () => database.close() };
   } catch (error) {
     database.close();

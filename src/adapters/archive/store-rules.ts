@@ -10,7 +10,7 @@ import {
   readManifest,
 } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
-import type { ResticLocation } from '../../core/archive/payload.ts';
+import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
@@ -129,6 +129,19 @@ export async function assertReferencesExist(
         data: { archive: parsed.id, member: archive },
       });
   }
+}
+
+/** Lists the payloads of an archive, or of those members of a group that can be read. */
+export async function listArchivePayloads(
+  store: Pick<ArchiveStore, 'manifest'>,
+  id: string,
+): Promise<readonly PayloadRecord[]> {
+  const parsed = readManifest((await store.manifest(id)).bytes);
+  if (parsed.kind === 'archive') return parsed.manifest.payloads;
+  const payloads: PayloadRecord[] = [];
+  for (const { archive } of parsed.manifest.members)
+    payloads.push(...(await listArchivePayloads(store, archive).catch(() => [])));
+  return payloads;
 }
 
 /** Reads every blob of an archive, or of a group's members. */

@@ -51,7 +51,9 @@ function encodeFileHeader(name: string, sizeBytes: number): Uint8Array {
  * Yields the files in order. The caller must read each file to its end before requesting the next. Throws
  * ARCHIVE_INVALID for truncated or non-tar input, and ARCHIVE_HOSTILE for anything that `writeEnvelope` never produces.
  */
-export async function* readEnvelope(source: AsyncIterable<Uint8Array>): AsyncGenerator<EnvelopeFile> {
+export async function* readEnvelope(
+  source: AsyncIterable<Uint8Array>,
+): AsyncGenerator<EnvelopeFile & { readonly offset: number }> {
   const reader = new ChunkReader(source);
   const seen = new Set<string>();
   try {
@@ -65,6 +67,7 @@ export async function* readEnvelope(source: AsyncIterable<Uint8Array>): AsyncGen
       yield {
         name: file.name,
         sizeBytes: file.sizeBytes,
+        offset: reader.position,
         content: (async function* () {
           yield* reader.streamBytes(file.sizeBytes);
           isRead = true;
@@ -147,6 +150,8 @@ class ChunkReader {
   readonly #iterator: AsyncIterator<Uint8Array>;
   #rest: Uint8Array = new Uint8Array(0);
   #isDone = false;
+  /** How many bytes `streamBytes` has passed on. */
+  position = 0;
 
   constructor(source: AsyncIterable<Uint8Array>) {
     this.#iterator = source[Symbol.asyncIterator]();
@@ -174,6 +179,7 @@ class ChunkReader {
       const taken = chunk.subarray(0, remaining);
       this.#rest = chunk.subarray(taken.length);
       remaining -= taken.length;
+      this.position += taken.length;
       yield taken;
     }
   }

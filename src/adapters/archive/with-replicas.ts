@@ -3,9 +3,13 @@
 import { Fault } from '../../core/fault.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
+import type { VerificationDepth } from '../../ports/blob-repository.ts';
+import { combineTreeReaders } from './first-tree-reader.ts';
+import { listArchivePayloads } from './store-rules.ts';
 
 export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]): ArchiveStore {
   if (replicas.length === 0) return store;
+  const trees = combineTreeReaders([store.trees, ...replicas.map((replica) => replica.store.trees)]);
 
   async function tryReplicas<T>(primaryError: unknown, query: (store: ArchiveStore) => Promise<T>): Promise<T> {
     let firstError: unknown = null;
@@ -31,25 +35,36 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
   }
 
   /** Verifies on the replicas whatever the primary store reports as missing. */
-  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+  async function verify(
+    id: string,
+    signal?: AbortSignal,
+    depth: VerificationDepth = 'sample',
+  ): Promise<ArchiveIntegrity> {
     let primary: ArchiveIntegrity;
     try {
-      primary = await store.verify(id, signal);
+      primary = await store.verify(id, signal, depth);
     } catch (primaryError) {
       if (!isAbsent(primaryError)) throw primaryError;
-      return await tryReplicas(primaryError, (replica) => replica.verify(id, signal));
+      return await tryReplicas(primaryError, (replica) => replica.verify(id, signal, depth));
     }
     const problems: ArchiveIntegrity['wrong'][number][] = [];
-    let { blobs, sizeBytes } = primary;
+    let { blobs, sizeBytes, sampled } = primary;
+    const payloads = primary.wrong.length === 0 ? [] : await listArchivePayloads(store, id);
     for (const problem of primary.wrong)
       if (problem.what !== 'missing') problems.push(problem);
       else
         try {
-          if (problem.kind === 'blob')
+          const tree = payloads.find(({ format, blob }) => format === 'restic' && blob.digest === problem.digest);
+          if (tree && trees) {
+            const check = await trees.verify(tree, depth, signal);
+            sizeBytes += check.sizeBytes;
+            if (check.isSample) sampled = true;
+          } else if (problem.kind === 'blob')
             for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
           else {
-            const member = await verify(problem.digest, signal);
+            const member = await verify(problem.digest, signal, depth);
             blobs += member.blobs;
+            sampled ??= member.sampled;
             sizeBytes += member.sizeBytes;
             problems.push(...member.wrong);
           }
@@ -58,13 +73,15 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
           else if (isDamaged(error)) problems.push({ ...problem, what: 'damaged' });
           else throw error;
         }
-    return { ...primary, blobs, sizeBytes, wrong: problems };
+    return { ...primary, blobs, sizeBytes, ...(sampled && { sampled }), wrong: problems };
   }
 
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
     hasBlob: (digest, sizeBytes) => store.hasBlob(digest, sizeBytes),
     readBlob,
+    trees,
+    repositories: store.repositories,
     release: (digests) => store.release(digests),
     putManifest: (bytes, signature) => store.putManifest(bytes, signature),
     async manifest(id) {

@@ -6,6 +6,8 @@ import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 import type { SnapshotReader } from '../../ports/blob-repository.ts';
+import { combineTreeReaders } from './first-tree-reader.ts';
+import { listArchivePayloads } from './store-rules.ts';
 
 const CONCURRENCY = 8;
 
@@ -16,6 +18,12 @@ interface RepositoryBlob {
 
 /** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
 export function withRepository(store: ArchiveStore, repository: SnapshotReader | null): ArchiveStore {
+  const isOwn = ({ restic }: PayloadRecord): boolean =>
+    restic !== undefined && (restic.node !== undefined) === (repository?.trees !== undefined);
+  const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
+    parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
+  const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
+    listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
   const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
 
   /** The restic payloads of the archives that were last listed. A manifest never changes, and may be far away. */
@@ -99,42 +107,41 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
   }
 
   /** Verifies in the repository the blobs that the store reports as missing. */
-  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
-    const verification = await store.verify(id, signal);
+  const verify: ArchiveStore['verify'] = async (id, signal, depth = 'sample') => {
+    const verification = await store.verify(id, signal, depth);
     if (verification.wrong.length === 0) return verification;
-    const repositoryBlobs = new Map<string, RepositoryBlob>();
-    const parsed = await loadManifest(id);
-    if (parsed.kind === 'archive') addRepositoryBlobs(repositoryBlobs, listResticPayloads(parsed));
-    else
-      for (const { archive } of parsed.manifest.members) {
-        const member = await loadManifest(archive).catch(() => null);
-        addRepositoryBlobs(repositoryBlobs, listResticPayloads(member));
-      }
+    const payloads = (await listArchivePayloads(store, id)).filter(isOwn);
     const problems: ArchiveIntegrity['wrong'][number][] = [];
-    let sizeBytes = verification.sizeBytes;
+    let { sizeBytes, sampled } = verification;
     for (const problem of verification.wrong) {
-      if (problem.kind !== 'blob' || problem.what !== 'missing' || !repositoryBlobs.has(problem.digest))
-        problems.push(problem);
+      const payload = payloads.find(({ blob }) => blob.digest === problem.digest);
+      if (problem.kind !== 'blob' || problem.what !== 'missing' || payload === undefined) problems.push(problem);
       else
         try {
-          for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
+          const check = payload.format === 'restic' ? await repository?.trees?.verify(payload, depth, signal) : null;
+          if (!check) for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
+          sizeBytes += check?.sizeBytes ?? 0;
+          if (check?.isSample) sampled = true;
         } catch (error) {
           // An unreachable repository is an error, not evidence that the blob is missing.
           if (!isMissing(error) && !isDamaged(error)) throw error;
           problems.push({ digest: problem.digest, kind: 'blob', what: isMissing(error) ? 'missing' : 'damaged' });
         }
     }
-    return { ...verification, sizeBytes, wrong: problems };
-  }
+    return { ...verification, sizeBytes, ...(sampled && { sampled }), wrong: problems };
+  };
 
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
     hasBlob,
+    trees: combineTreeReaders([store.trees, repository?.trees]),
+    repositories: store.repositories,
     readBlob,
     release: (digests) => store.release(digests),
     async putManifest(bytes, signature) {
       const id = await store.putManifest(bytes, signature);
-      await repository?.markReferenced(listSnapshots(readManifest(bytes)));
+      const parsed = readManifest(bytes);
+      if (parsed.kind === 'archive') await repository?.markReferenced(listSnapshots(parsed), parsed.manifest.stack);
       return id;
     },
     manifest: (id) => store.manifest(id),
@@ -171,15 +178,9 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
 
 type ParsedManifest = ReturnType<typeof readManifest>;
 
-const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
-  parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(({ restic }) => restic !== undefined) : [];
-
-const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
-  listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
-
 function addRepositoryBlobs(index: Map<string, RepositoryBlob>, payloads: readonly PayloadRecord[]): void {
-  for (const { blob, restic } of payloads) {
-    if (restic === undefined) continue;
+  for (const { format, blob, restic } of payloads) {
+    if (restic === undefined || format === 'restic') continue;
     const { sizeBytes, places } = index.get(blob.digest) ?? { sizeBytes: blob.sizeBytes, places: [] };
     index.set(blob.digest, { sizeBytes, places: [...places, restic] });
   }

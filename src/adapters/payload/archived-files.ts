@@ -11,12 +11,15 @@ import { type TarEntry, type TarLayout, TarListing, type TarListingOptions } fro
 import { encodePaxHeader, encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';
 import { ENTRY_CODES, ENTRY_LIMITS, type EntryCode, EntryValidator } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchivedFiles, Extraction } from '../../ports/archived-files.ts';
+import type { ArchivedFiles, EntryVisitor, Extraction } from '../../ports/archived-files.ts';
 import { getErrnoCode } from '../files/errno.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 import { decodeBlob } from './tar-validation.ts';
 import { compressZstd } from './zstd-stream.ts';
+
+type ScanEntries = (visitor: EntryVisitor) => Promise<void>;
+type PlaceEntry = (name: string) => string | null;
 
 const TOO_LONG = 'its path is too long';
 /** Earlier versions archived such entries, which must not keep anyone from the other files. */
@@ -90,23 +93,28 @@ class FolderExtraction implements Extraction {
     this.#temp = fs.mkdtempSync(join(directory, '.windlass-extract-'));
   }
 
-  async addPayload(
-    open: () => AsyncIterable<Uint8Array>,
-    payload: PayloadRecord,
-    place: (name: string) => string | null,
-  ) {
+  addPayload(open: () => AsyncIterable<Uint8Array>, payload: PayloadRecord, place: PlaceEntry): Promise<void> {
+    return this.#add((visitor) => readPayload(open(), payload, visitor), place, false);
+  }
+
+  /** restic does not record where a file has holes. */
+  addTree(scan: ScanEntries, place: PlaceEntry): Promise<void> {
+    return this.#add(scan, place, true);
+  }
+
+  async #add(scan: ScanEntries, place: PlaceEntry, skipsZeros: boolean): Promise<void> {
     // tar keeps the content of a hard link under its first name, which may not be selected.
     const standIns = new Map<string, string>();
-    await this.#extract(open(), payload, place, (path, firstName) => {
+    await this.#extract(scan, place, skipsZeros, (path, firstName) => {
       const first = place(firstName) ?? standIns.get(firstName);
       if (first === undefined) standIns.set(firstName, path);
       else this.#hardLinks.set(path, first);
     });
     if (standIns.size > 0)
       await this.#extract(
-        open(),
-        payload,
+        scan,
         (name) => standIns.get(name) ?? null,
+        skipsZeros,
         () => {
           throw new Fault('PAYLOAD_HOSTILE', 'the archive contains a hard link to another hard link');
         },
@@ -114,9 +122,9 @@ class FolderExtraction implements Extraction {
   }
 
   async #extract(
-    blob: AsyncIterable<Uint8Array>,
-    payload: PayloadRecord,
-    place: (name: string) => string | null,
+    scan: ScanEntries,
+    place: PlaceEntry,
+    skipsZeros: boolean,
     onHardLink: (path: string, firstName: string) => void,
   ): Promise<void> {
     const validator = new EntryValidator(ENTRY_LIMITS);
@@ -126,7 +134,7 @@ class FolderExtraction implements Extraction {
       current.file = null;
       file?.finish();
     };
-    const onEntry = (entry: TarEntry, layout: TarLayout): void => {
+    const onEntry: EntryVisitor['onEntry'] = (entry, layout) => {
       finishFile();
       const path = place(toName(entry.path));
       if (path === null) return;
@@ -143,7 +151,7 @@ class FolderExtraction implements Extraction {
       if (violation) throw new Fault('PAYLOAD_HOSTILE', `the archive contains an unsafe entry: ${violation.summary}`);
       try {
         const target = this.#createParents(path);
-        if (entry.type === 'file') current.file = new FileWriter(target, entry, layout);
+        if (entry.type === 'file') current.file = new FileWriter(target, entry, layout, skipsZeros);
         else if (entry.type === 'symlink') this.#symlinks.set(path, entry);
         else if (entry.type === 'hardlink') onHardLink(path, toName(entry.linkTarget ?? ''));
         else {
@@ -157,7 +165,7 @@ class FolderExtraction implements Extraction {
       }
     };
     try {
-      await readPayload(blob, payload, { onEntry, onContent: (bytes) => current.file?.write(bytes) });
+      await scan({ onEntry, onContent: (bytes) => current.file?.write(bytes) });
     } finally {
       finishFile();
     }
@@ -220,8 +228,10 @@ class FileWriter {
   readonly #descriptor: number;
   /** The offsets and lengths that are still to come, last first. */
   readonly #extents: [number, number][];
+  readonly #skipsZeros: boolean;
 
-  constructor(path: Buffer, entry: TarEntry, { extents }: TarLayout) {
+  constructor(path: Buffer, entry: TarEntry, { extents }: Pick<TarLayout, 'extents'>, skipsZeros: boolean) {
+    this.#skipsZeros = skipsZeros;
     this.#path = path;
     this.#entry = entry;
     this.#descriptor = fs.openSync(path, 'wx', 0o600);
@@ -231,15 +241,11 @@ class FileWriter {
   }
 
   write(bytes: Buffer): void {
+    const isHole = this.#skipsZeros && bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1));
     for (let position = 0; position < bytes.length; ) {
       const [offset, length] = this.#extents.pop()!;
-      const written = fs.writeSync(
-        this.#descriptor,
-        bytes,
-        position,
-        Math.min(length, bytes.length - position),
-        offset,
-      );
+      const wanted = Math.min(length, bytes.length - position);
+      const written = isHole ? wanted : fs.writeSync(this.#descriptor, bytes, position, wanted, offset);
       position += written;
       if (written < length) this.#extents.push([offset + written, length - written]);
     }

@@ -8,7 +8,7 @@ import type { Restic, ResticSnapshot } from './restic.ts';
 /** `snapshot` is the one that `location` names, or a copy of it. Throws ARCHIVE_DAMAGED. */
 export async function* readSnapshot(
   restic: Restic,
-  snapshot: ResticSnapshot,
+  snapshot: Pick<ResticSnapshot, 'id' | 'tree'>,
   { location, blob }: { readonly location: ResticLocation; readonly blob: BlobRef },
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {

@@ -1,11 +1,11 @@
-// The files of the restic repository inside an archive store, in a folder or on an S3 or SFTP server.
+// The files of a restic repository inside an archive store, in a folder or on an S3 or SFTP server.
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RepositoryFiles } from '../../ports/trees.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
-import { RESTIC_FOLDER, type RemoteObjects } from '../archive/remote/remote-objects.ts';
+import type { RemoteObjects } from '../archive/remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, retryTransient } from '../archive/remote/retry.ts';
 import type { UploadLimit } from '../archive/upload-limit.ts';
 import { nullIfMissing } from '../files/errno.ts';
@@ -25,15 +25,18 @@ export const ID = /^[0-9a-f]{64}$/;
 export const toFilePath = (folder: string, id: string): string =>
   folder === 'data/' ? `${folder}${id.slice(0, 2)}/${id}` : `${folder}${id}`;
 
+/** Opens the repository in one folder of a store. The folder ends in a slash. */
+export type OpenRepositoryFiles = (folder: string) => RepositoryFiles;
+
 /** `storedFolder` is where the server really has the files, which differs in an encrypted store. */
-export function openRemoteFiles(objects: RemoteObjects, storedFolder = RESTIC_FOLDER): RepositoryFiles {
+export function openRemoteFiles(objects: RemoteObjects, root: string, storedFolder = root): RepositoryFiles {
   const url = `${objects.url.replace(/\/$/, '')}/${storedFolder}`;
   return {
     url,
-    getSize: (path) => objects.getSize(RESTIC_FOLDER + path),
+    getSize: (path) => objects.getSize(root + path),
     read: (path, fromByte, maxBytes) =>
       retryTransient(`cannot read ${url}${path}`, READ_RETRY, undefined, async (signal) => {
-        const stream = await objects.stream(RESTIC_FOLDER + path, fromByte, signal, maxBytes);
+        const stream = await objects.stream(root + path, fromByte, signal, maxBytes);
         if (stream === null) return null;
         const chunks: Uint8Array[] = [];
         let sizeBytes = 0;
@@ -44,18 +47,17 @@ export function openRemoteFiles(objects: RemoteObjects, storedFolder = RESTIC_FO
         }
         return Buffer.concat(chunks, Math.min(sizeBytes, maxBytes));
       }),
-    write: async (path, bytes) => void (await objects.write(RESTIC_FOLDER + path, bytes)),
-    remove: async (path) => void (await objects.remove(RESTIC_FOLDER + path)),
+    write: async (path, bytes) => void (await objects.write(root + path, bytes)),
+    remove: async (path) => void (await objects.remove(root + path)),
     list: async (folder) =>
-      (await objects.list(RESTIC_FOLDER + folder)).map(({ key, sizeBytes }) => ({
+      (await objects.list(root + folder)).map(({ key, sizeBytes }) => ({
         name: key.slice(key.lastIndexOf('/') + 1),
         sizeBytes,
       })),
   };
 }
 
-export function openFolderFiles(storeDirectory: string, uploadLimit?: UploadLimit): RepositoryFiles {
-  const root = join(storeDirectory, RESTIC_FOLDER);
+export function openFolderFiles(root: string, uploadLimit?: UploadLimit): RepositoryFiles {
   const access = <T>(verb: string, path: string, work: (fullPath: string) => Promise<T>): Promise<T> =>
     work(join(root, path)).catch((error: unknown) => {
       throw asArchiveFault(error, `cannot ${verb} ${root}${path}`);
@@ -75,7 +77,7 @@ export function openFolderFiles(storeDirectory: string, uploadLimit?: UploadLimi
 
 const readSize = async (path: string): Promise<number | null> => (await stat(path).catch(nullIfMissing))?.size ?? null;
 
-async function readRange(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null> {
+export async function readRange(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null> {
   const file = await open(path).catch(nullIfMissing);
   if (file === null) return null;
   const stream = file.createReadStream({ start: fromByte, end: fromByte + maxBytes - 1, highWaterMark: 1024 * 1024 });

@@ -1,7 +1,6 @@
 // Stores each blob as a restic snapshot. A new snapshot is looked up again before it counts as stored, and reads are
 // checked against the manifest's digest. Writes are refused if the repository's ID has changed, and only snapshots with
 // a cleanup record are ever removed.
-import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
@@ -11,6 +10,7 @@ import { asArchiveFault } from '../archive/archive-fault.ts';
 import type { HeldLock } from '../archive/store-lock.ts';
 import { CleanupRecords } from './cleanup-records.ts';
 import { checkPrivateFile, readEnvironment } from './credential-files.ts';
+import { putSnapshot } from './put-snapshot.ts';
 import { readSnapshot } from './read-snapshot.ts';
 import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
 import type { StoreRepository } from './store-repository.ts';
@@ -168,32 +168,13 @@ export class ResticRepository implements BlobRepository {
     const runId = await this.#records.startRun().catch((error: unknown) => {
       throw asArchiveFault(error, 'cannot record the start of a restic backup');
     });
-    const hash = createHash('sha256');
-    let sizeBytes = 0;
-    async function* hashSource(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of source) {
-        hash.update(chunk);
-        sizeBytes += chunk.length;
-        yield chunk;
-      }
-    }
-    const id = await this.#restic.backup(hashSource(), {
+    const { blob, snapshot } = await putSnapshot(this.#restic, source, {
       tags: [formatRunTag(runId), `stack=${stack}`],
       signal,
       onStart: (host, pid) => this.#records.recordProcess(runId, host, pid),
     });
-    const snapshot = await this.#restic.findSnapshot(id, signal);
-    const storedBytes = snapshot === null ? null : await this.#restic.getPayloadSize(id, signal);
-    if (snapshot === null || storedBytes !== sizeBytes || !snapshot.tags.includes(formatRunTag(runId)))
-      throw new Fault(
-        'ARCHIVE_FAILED',
-        `restic reported a successful backup of ${sizeBytes} bytes, but the repository has ${storedBytes ?? 'none'}`,
-      );
-    this.#pendingSnapshots.set(id, runId);
-    return {
-      blob: { digest: hash.digest('hex'), sizeBytes },
-      restic: { repository, snapshot: id, tree: snapshot.tree },
-    };
+    this.#pendingSnapshots.set(snapshot.id, runId);
+    return { blob, restic: { repository, snapshot: snapshot.id, tree: snapshot.tree } };
   }
 
   async #lockRepository(

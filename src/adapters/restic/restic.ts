@@ -19,7 +19,7 @@ import {
 } from './output.ts';
 
 const MIN_RESTIC_VERSION = [0, 18] as const;
-/** Every snapshot contains exactly this file. */
+/** The snapshot of a stream contains exactly this file. */
 const PAYLOAD_FILE = 'payload.tar';
 const TAG = 'windlass';
 const CALL_TIMEOUT_MS = 120_000;
@@ -58,8 +58,8 @@ export interface ResticOptions {
 /** A repository to copy from. */
 export interface ResticSource {
   readonly repository: string;
-  readonly passwordFile: string;
-  readonly environment: Readonly<Record<string, string>>;
+  readonly passwordFile: string | null;
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 export interface ResticSnapshot {
@@ -122,8 +122,11 @@ export class Restic {
     return id;
   }
 
-  async init(signal: AbortSignal): Promise<void> {
-    this.#assertSuccess(await this.#run(['init'], signal), 'cannot initialise the restic repository');
+  /** The new repository cuts files at the same points as `model`. */
+  async init(signal: AbortSignal, model?: ResticSource): Promise<void> {
+    const { flags = [], environment = {} } = model ? describeSource(model) : {};
+    const args = ['init', ...(model ? ['--copy-chunker-params', '--no-lock'] : []), ...flags];
+    this.#assertSuccess(await this.#run(args, signal, { environment }), 'cannot initialise the restic repository');
   }
 
   async listLocks(signal: AbortSignal): Promise<readonly RepositoryLock[]> {
@@ -237,13 +240,30 @@ export class Restic {
     }
   }
 
-  /** Streams a snapshot's payload file. The caller must verify its digest. */
-  async *dump(snapshot: string, signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
-    const child = await this.#spawn(['dump', '--no-lock', requireSnapshotId(snapshot), `/${PAYLOAD_FILE}`], signal);
+  /** Streams a file, or a folder as a tar. By default that is the payload file, whose digest the caller must verify. */
+  dump(snapshot: string, signal: AbortSignal | undefined, path = `/${PAYLOAD_FILE}`): AsyncGenerator<Buffer> {
+    return this.#stream(['dump', '--no-lock', requireSnapshotId(snapshot), path], snapshot, signal);
+  }
+
+  /** Streams the entries at and below an absolute path as JSON. Unlike `restic ls`, it has the targets of symlinks. */
+  find(snapshot: string, path: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+    const pattern = path.replace(/[\\*?[]/g, '\\$&');
+    const args = ['find', '--json', '--no-lock', '--snapshot', requireSnapshotId(snapshot), pattern];
+    return this.#stream(args, snapshot, signal);
+  }
+
+  /** Checks the structure of the whole repository, and reads one of `parts` groups of its packs, counted from 1. */
+  async check(part: number, parts: number, signal: AbortSignal): Promise<boolean> {
+    const args = ['check', '--quiet', '--no-lock', `--read-data-subset=${part}/${parts}`];
+    return (await this.#run(args, signal, { deadlineMs: COPY_TIMEOUT_MS })).exitCode === 0;
+  }
+
+  async *#stream(args: readonly string[], snapshot: string, signal: AbortSignal | undefined): AsyncGenerator<Buffer> {
+    const child = await this.#spawn(args, signal);
     let hasExited = false;
     try {
       child.stdin.end();
-      const chunks = child.stdout[Symbol.asyncIterator]() as AsyncIterator<Uint8Array>;
+      const chunks = child.stdout[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
       for (;;) {
         const step = await this.#withStallTimeout(child, chunks.next(), 'sent no data');
         if (step.done) break;
@@ -268,15 +288,11 @@ export class Restic {
   async copyFrom(source: ResticSource, snapshots: readonly string[], signal: AbortSignal): Promise<void> {
     // Without IDs, restic would copy every snapshot.
     if (snapshots.length === 0) return;
-    const environment = {
-      ...source.environment,
-      RESTIC_FROM_REPOSITORY: source.repository,
-      RESTIC_FROM_PASSWORD_FILE: source.passwordFile,
-    };
+    const { flags, environment } = describeSource(source);
     // `--no-lock` applies to the source only, so that a long copy does not block its prune. Each connection to the
     // destination holds a pack in memory.
     const args = ['copy', '--quiet', '--no-lock', '-o', 'rest.connections=2', ...snapshots.map(requireSnapshotId)];
-    const result = await this.#run(args, signal, { deadlineMs: COPY_TIMEOUT_MS, environment });
+    const result = await this.#run([...args, ...flags], signal, { deadlineMs: COPY_TIMEOUT_MS, environment });
     this.#assertSuccess(result, 'cannot copy restic snapshots');
   }
 
@@ -362,7 +378,8 @@ export class Restic {
       ...(cacheDirectory === null ? {} : { RESTIC_CACHE_DIR: cacheDirectory }),
     });
     const flags = [
-      ...(passwordFile === null ? ['--insecure-no-password'] : []),
+      // Only Windlass serves such a repository. Its store has its own deadlines, and may have an upload limit.
+      ...(passwordFile === null ? ['--insecure-no-password', '--stuck-request-timeout=24h'] : []),
       ...(cacheDirectory === null ? ['--no-cache'] : []),
     ];
     return { program, args: [...args, ...flags], cwd, env };
@@ -452,6 +469,15 @@ export class Restic {
     throw new Fault(code, `${summary}: ${detail}`, { data });
   }
 }
+
+const describeSource = ({ repository, passwordFile, environment }: ResticSource) => ({
+  flags: passwordFile === null ? ['--from-insecure-no-password'] : [],
+  environment: {
+    ...environment,
+    RESTIC_FROM_REPOSITORY: repository,
+    ...(passwordFile === null ? {} : { RESTIC_FROM_PASSWORD_FILE: passwordFile }),
+  },
+});
 
 function requireSnapshotId(id: string): string {
   if (!ID.test(id)) throw new Error(`invalid snapshot ID ${JSON.stringify(id)}: expected 64 hex digits`);

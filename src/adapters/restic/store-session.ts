@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { RepositoryFiles } from './repository-files.ts';
 import type { RestBridge } from './rest-bridge.ts';
-import { Restic, type ResticOptions } from './restic.ts';
+import { Restic, type ResticOptions, type ResticSource } from './restic.ts';
 
 export type SessionOptions = Pick<ResticOptions, 'programs' | 'program' | 'cacheDirectory'> & {
   readonly files: RepositoryFiles;
@@ -48,12 +48,23 @@ export class StoreSession {
   }
 
   private constructor({ files, ...options }: SessionOptions, bridge: RestBridge, signal: AbortSignal | undefined) {
-    const settings = { ...options, repository: bridge.address, passwordFile: null, callMs: CALL_TIMEOUT_MS };
+    const settings = {
+      ...options,
+      repository: bridge.address,
+      passwordFile: null,
+      callMs: CALL_TIMEOUT_MS,
+      stallMs: CALL_TIMEOUT_MS,
+    };
     this.files = files;
     this.restic = new Restic(settings);
     this.uncached = new Restic({ ...settings, cacheDirectory: null });
     this.signal = AbortSignal.any([bridge.failure, ...(signal ? [signal] : [])]);
     this.#bridge = bridge;
+  }
+
+  /** Lets the restic of another session read this repository. */
+  get source(): ResticSource {
+    return { repository: this.#bridge.address, passwordFile: null };
   }
 
   get sentBytes(): number {

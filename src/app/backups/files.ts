@@ -19,7 +19,7 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import { listLivePaths } from '../../operations/archive/live-paths.ts';
-import { readArchiveBlob, requireArchivedFiles } from '../../operations/archive/read-archive.ts';
+import { readArchiveBlob, requireArchivedFiles, requireTrees } from '../../operations/archive/read-archive.ts';
 import { openContent } from '../../operations/archive/sealed-content.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Extraction, ExtractionSummary } from '../../ports/archived-files.ts';
@@ -94,7 +94,7 @@ async function explainFailure({ catalog, id }: Selection, error: unknown, signal
   return fault;
 }
 
-/** Streams everything at and below the path. Each payload that it needs is read in full, because a tar has no index. */
+/** Streams everything at and below the path. A tar has no index, so each one that it needs is read in full. */
 export async function listArchivedFiles(
   ctx: OperationContext,
   input: ArchivePathInput,
@@ -109,17 +109,28 @@ export async function listArchivedFiles(
   };
   for (const root of selected) {
     const select = createEntrySelector(roots, root, path);
-    if (root.payload)
-      await files
-        .scan(store.readBlob(root.payload.blob.digest, signal), root.payload, (entry) => {
-          const found = select(normalizeArchivePath(toByteString(entry.path)));
-          if (found !== null) report(found, entry);
-        })
-        .catch(async (error: unknown) => Promise.reject(await explainFailure(selection, error, signal)));
+    const { payload } = root;
+    const onEntry = (entry: TarEntry): void => {
+      const found = select(normalizeArchivePath(toByteString(entry.path)));
+      if (found !== null) report(found, entry);
+    };
+    if (payload)
+      try {
+        if (payload.format !== 'restic')
+          await files.scan(store.readBlob(payload.blob.digest, signal), payload, onEntry);
+        else
+          for await (const entry of requireTrees(store).list(payload, toInnerPath(root, path), signal)) onEntry(entry);
+      } catch (error) {
+        throw await explainFailure(selection, error, signal);
+      }
     else if (select('') !== null) report(root.path, null);
   }
   if (!isFound) throw selection.notFound();
 }
+
+/** Returns the selected path within a volume or folder, which is '' if all of it is selected. */
+const toInnerPath = (root: ArchiveRoot, path: string): string =>
+  isWithin(path, root.path) ? fromByteString(path.slice(root.path.length + 1)) : '';
 
 const toArchivedFile = (path: string, entry: TarEntry | null): ArchivedFile => ({
   path: fromByteString(path),
@@ -185,15 +196,16 @@ async function addRoot(
 ): Promise<void> {
   const select = createEntrySelector(roots, root, path);
   const { payload, sealed } = root;
-  if (payload)
-    await extraction.addPayload(
-      () => store.readBlob(payload.blob.digest, signal),
-      payload,
-      (name) => {
-        const found = select(name);
-        return found === null ? null : toRelative(found);
-      },
+  const place = (name: string): string | null => {
+    const found = select(name);
+    return found === null ? null : toRelative(found);
+  };
+  if (payload?.format === 'restic')
+    await extraction.addTree(
+      (visitor) => requireTrees(store).scan(payload, toInnerPath(root, path), visitor, signal),
+      place,
     );
+  else if (payload) await extraction.addPayload(() => store.readBlob(payload.blob.digest, signal), payload, place);
   else if (select('') !== null) {
     const ciphertext = await readArchiveBlob(store, sealed.blob.digest, sealed.blob.sizeBytes, signal);
     extraction.addSecretFile(

@@ -547,7 +547,10 @@ function findArchiveError(manifest: Manifest): string | null {
     const isPlain = format === 'tar' || format === 'raw';
     if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
       return `has an uncompressed payload that does not match its blob: ${JSON.stringify(name)}`;
-    if (format === 'restic' && (kind === 'dump' || blob.digest !== restic?.tree || plainDigest !== restic.tree))
+    if (
+      format === 'restic' &&
+      (kind === 'dump' || restic?.node === undefined || blob.digest !== restic?.tree || plainDigest !== restic.tree)
+    )
       return `has a payload that does not match its restic snapshot: ${JSON.stringify(name)}`;
     if (restic !== undefined && !isPlain && format !== 'restic')
       return `has a compressed payload in a restic repository: ${JSON.stringify(name)}`;

@@ -7,8 +7,8 @@ export interface ResticLocation {
   readonly snapshot: string;
   readonly tree: string;
   /**
-   * Names the repository inside the archive store, which has one for each machine: the name of a node, followed on Swarm
-   * by a dot and the host of the data. Absent for the repository of `archives.restic`.
+   * Names the repository inside the archive store, which has one for each node. Absent for the repository of
+   * `archives.restic`.
    */
   readonly node?: string;
 }
@@ -61,6 +61,11 @@ export interface PayloadRecord {
   /** What the transport could not read, such as setuid bits or xattrs. Empty if the payload is complete. */
   readonly notCaptured: readonly string[];
 }
+
+/** A payload in one of the repositories inside the archive store. */
+export type NodePayload = PayloadRecord & { readonly restic: { readonly node: string } };
+
+export const isNodePayload = (payload: PayloadRecord): payload is NodePayload => payload.restic?.node !== undefined;
 
 /** Returns the fields of a payload that restic has walked. `contentBytes` counts all files, changed or not. */
 export const describeTree = (

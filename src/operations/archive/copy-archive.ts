@@ -1,5 +1,12 @@
 // Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
-import { type BlobRef, findResticLocation, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
+import {
+  type BlobRef,
+  findResticLocation,
+  listManifestBlobs,
+  type Manifest,
+  readManifest,
+} from '../../core/archive/manifest.ts';
+import { isNodePayload, type NodePayload } from '../../core/archive/payload.ts';
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
@@ -13,7 +20,7 @@ const RETRY_DELAY_MS = 2_000;
 export interface CopyOptions {
   readonly from: ArchiveStore;
   readonly to: ArchiveStore;
-  /** Copies the payloads that are in restic to `to`. Without it, they are stored whole. */
+  /** Copies the payloads that are in the repository of `archives.restic` to `to`. Without it, they are stored whole. */
   readonly copySnapshots?: SnapshotCopier | undefined;
   readonly check: ArchiveBackend['check'];
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
@@ -52,19 +59,23 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
       manifests += member.manifests;
     }
   if (isListed && parsed.kind === 'group') return { blobs, sizeBytes, manifests };
-  const damaged = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((blob) => blob.digest)) : null;
+  const damaged = isListed
+    ? new Set((await to.verify(id, options.signal, 'full')).wrong.map((blob) => blob.digest))
+    : null;
   const toCopy = listManifestBlobs(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
   const inRestic = toCopy.flatMap((blob) => {
     const location = findResticLocation(parsed, blob.digest);
-    return location === null ? [] : [{ blob, location }];
+    return location === null || location.node !== undefined ? [] : [{ blob, location }];
   });
-  let copied: CopiedSnapshots | null = null;
+  const copies: (CopiedSnapshots | null | undefined)[] = [];
   try {
-    copied =
-      (await options.copySnapshots?.(inRestic, { signal: options.signal, repair: options.repair === true })) ?? null;
-    blobs += copied?.digests.size ?? 0;
-    sizeBytes += copied?.sizeBytes ?? 0;
-    const queue = toCopy.filter(({ digest }) => !copied?.digests.has(digest));
+    copies.push(await options.copySnapshots?.(inRestic, { signal: options.signal, repair: options.repair === true }));
+    if (parsed.kind === 'archive') copies.push(await copyNodePayloads(parsed.manifest, toCopy, options));
+    for (const copied of copies) {
+      blobs += copied?.digests.size ?? 0;
+      sizeBytes += copied?.sizeBytes ?? 0;
+    }
+    const queue = toCopy.filter(({ digest }) => !copies.some((copied) => copied?.digests.has(digest)));
     const work = async (): Promise<void> => {
       for (let blob = queue.shift(); blob !== undefined; blob = queue.shift())
         try {
@@ -80,11 +91,28 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     if (!isListed) await to.putManifest(bytes, signature);
   } finally {
-    copied?.release();
+    for (const copied of copies) copied?.release();
     // After a failure, the next run reuses the released blobs unless they are garbage-collected first.
     await to.release(toCopy.map((blob) => blob.digest)).catch(() => {});
   }
   return { blobs, sizeBytes, manifests: manifests + (isListed ? 0 : 1) };
+}
+
+/** A dump or tar is left to be copied as a blob if one side has it as a blob, as it does after an import. */
+async function copyNodePayloads(
+  { stack, payloads }: Manifest,
+  wanted: readonly BlobRef[],
+  { from: { trees: source }, to, signal, repair = false }: CopyOptions,
+): Promise<CopiedSnapshots | null> {
+  if (!source || !to.repositories) return null;
+  const selected: NodePayload[] = [];
+  for (const payload of payloads.filter(isNodePayload)) {
+    const { format, blob, restic } = payload;
+    if (!wanted.some(({ digest }) => digest === blob.digest)) continue;
+    if (format === 'restic' || ((await source.locate(restic, signal)) && !(await to.hasBlob(blob.digest))))
+      selected.push(payload);
+  }
+  return selected.length === 0 ? null : await to.repositories.copyFrom(selected, { source, stack, repair, signal });
 }
 
 /** Returns false if the destination already had the blob. */

@@ -11,8 +11,6 @@ import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import type { ArchiveBackend } from '../../ports/archive-backend.ts';
-import type { BlobRepository } from '../../ports/blob-repository.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { findInInventory } from '../../state/inventory.ts';
@@ -54,6 +52,7 @@ import { BackupProofs } from './dump-proofs.ts';
 import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { type BackupSubject, loadBackupSubject, sealOrRecallHostFiles } from './recorded-subject.ts';
+import { openResticWriter, planTreeCapture } from './restic-writer.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
 import { openSwarmBackup } from './swarm/backup-context.ts';
@@ -275,7 +274,7 @@ async function writeArchive(
   for (const omission of planned.notCaptured) note(`not backed up: ${omission}`);
   const inRestic = selectResticSources(settings, planned.captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
-  const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
+  const repository = inRestic.size === 0 ? null : await openResticWriter(archives, stack.name, signal);
   // A restore or a move is about to replace the data, so its archive relies on nothing but a read. A remote store must
   // opt in, because verifying a blob downloads it, which providers charge for.
   const reusable =
@@ -325,7 +324,10 @@ async function writeArchive(
         return { ...identity, format: 'tar+zstd', blob, ...(await done) };
       };
       const label = `${identity.kind} ${location.name}`;
-      return { source, label, identity, exclude: listUnreadPaths(entry), services, plain: restic !== null, store };
+      const place = { source, identity, exclude: listUnreadPaths(entry) };
+      const node = swarm?.findHolder(source) ?? ctx.node.name;
+      const tree = planTreeCapture(restic, { ...place, payloads, stack: stack.name, node });
+      return { ...place, ...tree, label, services, plain: restic !== null, store };
     });
     const describeArchive = async () => {
       const completeManifest = await prepareManifest(ctx, subject, appBackup, {
@@ -407,25 +409,16 @@ async function writeArchive(
     if (move !== undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal, move).catch(() => {});
     throw error;
   } finally {
-    repository?.close();
+    await repository?.close();
     await storingProject?.catch(() => {});
     // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
     await mainStore.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
   }
 }
 
-/** Throws REPOSITORY_REFUSED if no restic repository is configured. */
-export function requireRepository({ repository }: ArchiveBackend): BlobRepository {
-  if (repository) return repository;
-  throw new Fault(
-    'REPOSITORY_REFUSED',
-    'the stack backs up to restic, but no repository is configured: set `archives.restic` in windlass.yaml',
-  );
-}
-
 /** Opens and closes the restic repository to detect errors early. Waits if the repository is locked. */
 async function probeRepository(ctx: OperationContext, stack: LoadedStack, signal: AbortSignal): Promise<void> {
   const { archives } = ctx.deps;
   if (!archives || ((await resolveBackupSettings(ctx, stack)).restic ?? []).length === 0) return;
-  (await requireRepository(archives).open(signal)).close();
+  await (await openResticWriter(archives, stack.name, signal)).close();
 }

@@ -1,6 +1,7 @@
 // Keeps a new archive from inheriting known damage in the restic repository.
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
+import { getMainStore } from '../archive/store-presence.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /**
@@ -13,19 +14,25 @@ export async function confirmResticPayloads(
   records: readonly PayloadRecord[],
   signal: AbortSignal,
 ): Promise<void> {
-  const repository = archives?.repository;
-  if (!repository || state.archive.resticDamagedAtMs.get(stack) === null) return;
+  if (!archives || state.archive.resticDamagedAtMs.get(stack) === null) return;
   const inRestic = records.flatMap(({ restic, ...record }) => (restic ? { ...record, restic } : []));
-  for (const { kind, name, blob, restic } of inRestic)
+  for (const payload of inRestic)
     try {
-      for await (const _ of repository.read(restic, blob, signal));
+      if (payload.restic.node !== undefined) await getMainStore(archives).trees?.verify(payload, 'full', signal);
+      else for await (const _ of archives.repository?.read(payload.restic, payload.blob, signal) ?? []);
     } catch (error) {
+      const { kind, name } = payload;
       if (!(error instanceof Fault) || error.code !== 'ARCHIVE_DAMAGED') throw error;
       throw new Fault(
         'REPOSITORY_REFUSED',
         `the new backup of ${kind} ${name} rests on damaged data in the restic repository: ${error.message}`,
         {
-          data: { cure: 'run `restic check --read-data`, make the repairs that it names, and back up again' },
+          data: {
+            cure:
+              payload.restic.node !== undefined
+                ? 'back up again while no other backup of that node runs, which repairs the repository first'
+                : 'run `restic check --read-data`, make the repairs that it names, and back up again',
+          },
           cause: error,
         },
       );

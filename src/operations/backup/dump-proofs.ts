@@ -195,9 +195,8 @@ export class BackupProofs {
 function readDump(deps: Dependencies, { payload }: TakenDump, signal: AbortSignal): AsyncIterable<Uint8Array> {
   const { archives } = requireArchiveTools(deps);
   const { restic, blob } = payload;
-  const stored =
-    restic && archives.repository
-      ? archives.repository.read(restic, blob, signal)
-      : getMainStore(archives).readBlob(blob.digest, signal);
+  const store = getMainStore(archives);
+  const repository = archives.repository ?? store.repositories;
+  const stored = restic && repository ? repository.read(restic, blob, signal) : store.readBlob(blob.digest, signal);
   return requireArchivedFiles(deps).decode(stored, payload);
 }

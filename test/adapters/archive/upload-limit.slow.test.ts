@@ -37,7 +37,7 @@ async function open(kind: string, uploadLimit: UploadLimit) {
     : (await startS3(uploadLimit)).objects;
   // The client loads and connects on first use, which must not pass for the limit's delay.
   await objects.list('manifests/');
-  return { store: new RemoteStore({ objects }), files: openRemoteFiles(objects) };
+  return { store: new RemoteStore({ objects }), files: openRemoteFiles(objects, 'restic-copy/') };
 }
 
 it.each(['dir', 's3', 'sftp'])(

@@ -1,6 +1,6 @@
 // Version 1 of the layout of an encrypted store: where its objects are, and how their names hide digests and IDs.
 import { createCipheriv, createDecipheriv, createHash } from 'node:crypto';
-import { RESTIC_FOLDER } from '../remote/remote-objects.ts';
+import { NODES_FOLDER, RESTIC_FOLDER } from '../remote/remote-objects.ts';
 
 const ROOT = 'age-v1/';
 export const KEY_FOLDER = `${ROOT}keys/`;
@@ -8,7 +8,6 @@ export const PLAIN_BLOBS = 'blobs/sha256/';
 export const PLAIN_MANIFESTS = 'manifests/';
 export const ENCRYPTED_BLOBS = `${ROOT}blobs/`;
 export const ENCRYPTED_MANIFESTS = `${ROOT}manifests/`;
-export const ENCRYPTED_RESTIC = `${ROOT}${RESTIC_FOLDER}`;
 
 /**
  * Names are encrypted deterministically, so that equal blobs share a name, and reversibly, so that a listing needs no
@@ -32,7 +31,7 @@ export const NOTICE_SIGNATURE_KEY = `${PLAIN_MANIFESTS}${NOTICE_ID}.sig`;
 export const isArchiveKey = (key: string): boolean => key.startsWith(PLAIN_BLOBS) || key.startsWith(PLAIN_MANIFESTS);
 
 /** restic names its files after their ciphertext, so the names reveal nothing and are kept. */
-export const isResticKey = (key: string): boolean => key.startsWith(RESTIC_FOLDER);
+export const isResticKey = (key: string): boolean => key.startsWith(RESTIC_FOLDER) || key.startsWith(NODES_FOLDER);
 
 export const toEncryptedFolder = (plainFolder: string): string =>
   isResticKey(plainFolder) ? ROOT + plainFolder : plainFolder === PLAIN_BLOBS ? ENCRYPTED_BLOBS : ENCRYPTED_MANIFESTS;
@@ -50,7 +49,7 @@ export function toEncryptedKey(nameKey: Uint8Array, plainKey: string): string {
 
 /** Returns null for an object that Windlass did not write. */
 export function toPlainKey(nameKey: Uint8Array, encryptedKey: string): string | null {
-  if (encryptedKey.startsWith(ENCRYPTED_RESTIC))
+  if (encryptedKey.startsWith(ROOT) && isResticKey(encryptedKey.slice(ROOT.length)))
     return encryptedKey.endsWith('.age') ? encryptedKey.slice(ROOT.length, -'.age'.length) : null;
   const [, name, extension] = /\/([0-9a-f]{64})(\.json|\.sig)?\.age$/.exec(encryptedKey) ?? [];
   if (name === undefined) return null;

@@ -11,7 +11,9 @@ export const MAX_LISTED_KEYS = 5_000_000;
  */
 export const SMALL_TEMP_FOLDER = 'notes/parts/';
 
-/** The folder of a replica's restic repository. */
+/** Holds one restic repository for each node. */
+export const NODES_FOLDER = 'restic-nodes/';
+/** The folder of the repository into which a replica copies the snapshots of `archives.restic`. */
 export const RESTIC_FOLDER = 'restic-copy/';
 
 export interface RemoteObjectInfo {

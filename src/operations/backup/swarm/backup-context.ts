@@ -35,6 +35,8 @@ export interface SwarmBackup {
   assertUnmoved(sources: readonly PayloadSource[]): Promise<void>;
   /** Returns the host name of the node on which a captured volume is read. */
   findHostname(volume: string): string;
+  /** Returns the name that windlass.yaml gives to the node on which a source is read. */
+  findHolder(source: PayloadSource): string;
   describe(commit: string, sources: readonly PayloadSource[]): NonNullable<Manifest['swarm']>;
 }
 
@@ -119,6 +121,7 @@ export async function openSwarmBackup(
       }
     },
     findHostname: (name) => getHostname(requireLocation(located, name).swarmNode),
+    findHolder: (source) => requireLocation(located, getRouteName(source)).holder.node.name,
     describe(commit, sources) {
       const paths = sources.map(getRouteName).filter(isHostPath);
       const data = [...desired.volumes, ...paths.map((name) => ({ key: toFolderKey(name), name }))];

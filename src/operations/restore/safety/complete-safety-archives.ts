@@ -18,10 +18,10 @@ import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
 import { ArchiveCatalog } from '../../archive/catalog.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../../archive/store-presence.ts';
-import { requireRepository } from '../../backup/backup.ts';
 import { type BlobWriter, createBlobWriter } from '../../backup/blob-writer.ts';
 import { CAPTURED, excluded } from '../../backup/capture/data-location.ts';
 import { confirmResticPayloads } from '../../backup/confirm-restic.ts';
+import { openResticWriter, planTreeCapture } from '../../backup/restic-writer.ts';
 import type { OperationContext } from '../../context.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { RestoreJournal } from '../restore-journal.ts';
@@ -142,7 +142,7 @@ async function writeArchive(
   const written: string[] = [];
   const writer = createBlobWriter(store, signal, (digest) => written.push(digest));
   const needsRestic = previous.atRest.some(({ isForRestic }) => isForRestic);
-  const repository = needsRestic ? await requireRepository(archives).open(signal) : null;
+  const repository = needsRestic ? await openResticWriter(archives, first.stack, signal) : null;
   try {
     const payloads: PayloadRecord[] = [];
     for (const entry of previous.atRest)
@@ -167,7 +167,7 @@ async function writeArchive(
     });
     return await store.putManifest(bytes, archives.sign(bytes));
   } finally {
-    repository?.close();
+    await repository?.close();
     await store.release(written).catch(() => {});
   }
 }
@@ -196,7 +196,18 @@ function storeSource(
   const { payloads } = requireArchiveTools(journal.ctx.deps);
   const activity = `archiving the previous ${identity.kind} ${identity.name}`;
   journal.note(activity);
+  const [stack, node] = [journal.plan.target, journal.ctx.node.name];
+  const { tree } = planTreeCapture(repository, { payloads, stack, node, source, identity, exclude: unread });
   return journal.withProgress(async (report) => {
+    const capture = await tree?.open(signal);
+    if (tree && capture && !('obstacle' in capture))
+      try {
+        const onProgress = (doneBytes: number, totalBytes: number) => report(activity, doneBytes, totalBytes);
+        await capture.copy({ signal, isDowntime: false, allowChanging: false, onProgress });
+        return await tree.record(await capture.finish(signal));
+      } finally {
+        await capture.close();
+      }
     const { stream, done } = payloads.read(source, {
       signal,
       exclude: unread,

@@ -1,0 +1,40 @@
+// Reads each restic snapshot from the first of several stores that has it.
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { Fault } from '../../core/fault.ts';
+import type { TreeReader } from '../../ports/blob-repository.ts';
+
+export function combineTreeReaders(given: readonly (TreeReader | undefined)[]): TreeReader | undefined {
+  const readers = given.filter((reader) => reader !== undefined);
+  const [first] = readers;
+  if (first === undefined || readers.length === 1) return first;
+
+  /** A store that cannot be reached may have the snapshot, so its error is thrown unless another one has it. */
+  async function search(...query: Parameters<TreeReader['locate']>) {
+    const errors: unknown[] = [];
+    for (const reader of readers)
+      try {
+        const address = await reader.locate(...query);
+        if (address !== null) return { reader, address };
+      } catch (error) {
+        if (!(error instanceof Fault) || error.code === 'CANCELLED') throw error;
+        errors.push(error);
+      }
+    if (errors.length > 0) throw errors[0];
+    return null;
+  }
+
+  /** If no store has the snapshot, the first one reports that. */
+  const choose = async ({ restic }: PayloadRecord, signal?: AbortSignal): Promise<TreeReader> =>
+    (restic && (await search(restic, signal))?.reader) ?? first;
+
+  return {
+    locate: async (location, signal) => (await search(location, signal))?.address ?? null,
+    withTree: async (payload, signal, work) => (await choose(payload, signal)).withTree(payload, signal, work),
+    async *list(payload, path, signal) {
+      yield* (await choose(payload, signal)).list(payload, path, signal);
+    },
+    scan: async (payload, path, visitor, signal) =>
+      (await choose(payload, signal)).scan(payload, path, visitor, signal),
+    verify: async (payload, depth, signal) => (await choose(payload, signal)).verify(payload, depth, signal),
+  };
+}

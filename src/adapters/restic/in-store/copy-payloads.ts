@@ -1,0 +1,117 @@
+// Copies snapshots into the repositories of a store, for a replica, a fetch or an import. Only missing data is sent.
+import { randomBytes } from 'node:crypto';
+import type { NodePayload } from '../../../core/archive/payload.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import type { CopiedSnapshots, SnapshotSource } from '../../../ports/blob-repository.ts';
+import type { StoredTree } from '../../../ports/trees.ts';
+import type { HeldLock } from '../../archive/store-lock.ts';
+import { COLLECT_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
+import { copySnapshots } from './create-repository.ts';
+import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
+
+export interface CopyInput {
+  readonly source: SnapshotSource;
+  readonly stack: string;
+  /** Reads the copies back, and replaces what is damaged. */
+  readonly repair: boolean;
+  readonly signal: AbortSignal;
+  /** Reads all of a copy. Throws ARCHIVE_DAMAGED. */
+  readonly verify: (payload: NodePayload) => Promise<unknown>;
+}
+
+export async function copyPayloads(
+  getRepository: (node: string) => NodeRepository,
+  payloads: readonly NodePayload[],
+  input: CopyInput,
+): Promise<CopiedSnapshots> {
+  const locks: HeldLock[] = [];
+  const release = (): void => {
+    for (const lock of locks.splice(0)) lock.release();
+  };
+  let sizeBytes = 0;
+  try {
+    for (const [node, ofNode] of Map.groupBy(payloads, ({ restic }) => restic.node))
+      await withTrees(input.source, ofNode, input.signal, async (trees) => {
+        const repository = getRepository(node);
+        for (let isRepaired = false; ; isRepaired = true) {
+          locks.push(await repository.shareForWriting(input.signal, trees[0]?.files));
+          const damaged: NodePayload[] = [];
+          const copied = await copyTrees(repository, ofNode, trees, input).catch(async (error: unknown) => {
+            // The damage may be the destination's, if its index or one of its snapshots cannot be read.
+            if (isRepaired || !input.repair) throw error;
+            return ignoreCodes('ARCHIVE_DAMAGED')(error);
+          });
+          sizeBytes += copied ?? 0;
+          for (const payload of input.repair ? ofNode : [])
+            if ((await input.verify(payload).catch(ignoreCodes('ARCHIVE_DAMAGED', 'ARCHIVE_MISSING'))) === null)
+              damaged.push(payload);
+          if (damaged.length === 0) return;
+          if (isRepaired)
+            throw new Fault('ARCHIVE_DAMAGED', `${repository.options.files.url} is still damaged after its repair`);
+          locks.pop()?.release();
+          await dropDamagedCopies(repository, damaged, input);
+        }
+      });
+  } catch (error) {
+    release();
+    throw error;
+  }
+  return { digests: new Set(payloads.map(({ blob }) => blob.digest)), sizeBytes, release };
+}
+
+/** Opens the snapshots of all payloads together. */
+export function withTrees<T>(
+  source: Pick<SnapshotSource, 'withTree'>,
+  [first, ...others]: readonly NodePayload[],
+  signal: AbortSignal,
+  work: (trees: readonly StoredTree[]) => Promise<T>,
+): Promise<T> {
+  if (first === undefined) return work([]);
+  return source.withTree(first, signal, (tree) => withTrees(source, others, signal, (rest) => work([tree, ...rest])));
+}
+
+async function copyTrees(
+  repository: NodeRepository,
+  payloads: readonly NodePayload[],
+  trees: readonly StoredTree[],
+  { stack, signal }: CopyInput,
+): Promise<number> {
+  const { records, options } = repository;
+  await records.put('running', randomBytes(16).toString('hex'), stack);
+  // If no manifest follows, the next prune removes these.
+  for (const { restic } of payloads) await records.put('unneeded', restic.snapshot);
+  let sizeBytes = 0;
+  for (const group of Map.groupBy(trees, ({ files }) => files.url).values())
+    sizeBytes += await copySnapshots(
+      options,
+      group[0]!.files,
+      [...new Set(group.map(({ snapshot }) => snapshot))],
+      signal,
+    );
+  // restic skips a snapshot that it cannot read, and still succeeds.
+  const copies = await repository.listSnapshots(signal);
+  const lacking = payloads.find(({ restic }) => !copies.some((copy) => isSnapshotAt(copy, restic)));
+  if (lacking)
+    throw new Fault('ARCHIVE_DAMAGED', `restic did not copy the snapshot of ${lacking.kind} ${lacking.name}`);
+  return sizeBytes;
+}
+
+async function dropDamagedCopies(
+  repository: NodeRepository,
+  damaged: readonly NodePayload[],
+  { source, signal }: CopyInput,
+): Promise<void> {
+  // A damaged copy is given up only for an intact one, because some of it may be readable.
+  for (const payload of damaged) await source.verify?.(payload, 'full', signal);
+  await repository.records.put('flag', 'damaged');
+  const isDone = await repository.useAlone(COLLECT_LOCK_TIMEOUT_MS, signal, async (session) => {
+    await repository.mend(session);
+    // restic does not copy a snapshot twice.
+    const ids = (await repository.listSnapshots(signal))
+      .filter((copy) => damaged.some(({ restic }) => isSnapshotAt(copy, restic)))
+      .map(({ id }) => id);
+    await session.runLocking(() => session.restic.forget(ids, { signal: session.signal }));
+  });
+  if (!isDone)
+    throw new Fault('LOCK_HELD', `cannot repair ${repository.options.files.url} while a backup or a restore uses it`);
+}

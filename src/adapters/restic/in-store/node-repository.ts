@@ -1,0 +1,170 @@
+// The restic repository of one node inside an archive store. Backups, copies and reads share it, while a prune or a
+// repair needs it alone. A lock on this host enforces that, and ends with its process.
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ResticLocation } from '../../../core/archive/payload.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { asArchiveFault } from '../../archive/archive-fault.ts';
+import { type HeldLock, tryLock } from '../../archive/store-lock.ts';
+import { resticCancelledFault } from '../output.ts';
+import { repairRepository } from '../repair-repository.ts';
+import { RepositoryKey } from '../repository-key.ts';
+import type { ResticSnapshot } from '../restic.ts';
+import { type SessionOptions, StoreSession } from '../store-session.ts';
+import { WRITE_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
+import { createRepository } from './create-repository.ts';
+import { RepositoryRecords } from './repository-records.ts';
+
+const POLL_MS = 200;
+
+/** A copy gets a new ID, and remembers the first one. */
+export const isSnapshotAt = ({ id, original, tree }: ResticSnapshot, location: ResticLocation): boolean =>
+  (id === location.snapshot || original === location.snapshot) && tree === location.tree;
+
+export class NodeRepository {
+  readonly records: RepositoryRecords;
+  /** For commands that need the shared lock. */
+  readonly options: SessionOptions;
+  readonly #files: RepositoryFiles;
+
+  constructor(options: SessionOptions, recordsDirectory: string) {
+    this.records = new RepositoryRecords(recordsDirectory);
+    this.#files = options.files;
+    this.options = { ...options, files: this.#recordLocks('shared-lock') };
+  }
+
+  async exists(): Promise<boolean> {
+    return (await this.#files.getSize('config')) !== null;
+  }
+
+  /** Returns the ID of the snapshot or of its copy, or null. */
+  async find(location: ResticLocation, signal?: AbortSignal): Promise<string | null> {
+    if (!(await this.exists())) return null;
+    const key = await RepositoryKey.open(this.#files);
+    const own = await key.readSnapshot(location.snapshot).catch(async (error: unknown) => {
+      ignoreCodes('ARCHIVE_DAMAGED')(error);
+      await this.records.put('flag', 'damaged');
+      return null;
+    });
+    if (own?.tree === location.tree) return own.id;
+    return (await key.listSnapshots(signal)).find((snapshot) => isSnapshotAt(snapshot, location))?.id ?? null;
+  }
+
+  async listSnapshots(signal?: AbortSignal): Promise<readonly ResticSnapshot[]> {
+    return await (await RepositoryKey.open(this.#files)).listSnapshots(signal);
+  }
+
+  /** Waits for a prune that is running, and keeps the next one away. */
+  async share(signal: AbortSignal | undefined): Promise<HeldLock> {
+    const lock = await this.#lock('users', 'shared', WRITE_LOCK_TIMEOUT_MS, signal);
+    if (lock !== null) return lock;
+    throw new Fault('LOCK_HELD', `timed out waiting for the prune of the restic repository ${this.#files.url}`);
+  }
+
+  /** Like `share`, but first creates the repository, or mends what a crash or damage has left. */
+  async shareForWriting(signal: AbortSignal, model?: RepositoryFiles): Promise<HeldLock> {
+    if (!(await this.exists())) await this.#create(model, signal);
+    else if ((await this.#listUnindexedRuns()).length > 0 || (await this.records.read('flag', 'damaged')))
+      // Another controller may be writing, or the credentials may not delete. Some data is then sent again.
+      await this.useAlone(0, signal, (session) => this.mend(session)).catch(
+        ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'),
+      );
+    const lock = await this.share(signal);
+    await this.#removeOwnLocks('exclusive-lock').catch((error: unknown) => {
+      lock.release();
+      throw error;
+    });
+    return lock;
+  }
+
+  /** Returns false, without running `work`, if the repository stays in use for `waitMs`. */
+  async useAlone(
+    waitMs: number,
+    signal: AbortSignal | undefined,
+    work: (session: StoreSession) => Promise<void>,
+  ): Promise<boolean> {
+    const lock = await this.#lock('users', 'exclusive', waitMs, signal);
+    if (lock === null) return false;
+    try {
+      await this.#removeOwnLocks('shared-lock');
+      await this.#removeOwnLocks('exclusive-lock');
+      await StoreSession.use({ ...this.options, files: this.#recordLocks('exclusive-lock') }, signal, work);
+      return true;
+    } finally {
+      lock.release();
+    }
+  }
+
+  /**
+   * restic reuses only the data that its index lists. So the packs of an interrupted run are added to it, and damaged
+   * ones are taken out. It needs the session of `useAlone`.
+   */
+  async mend(session: StoreSession): Promise<void> {
+    const runs = await this.#listUnindexedRuns();
+    if (await this.records.read('flag', 'damaged'))
+      await repairRepository(session, await this.records.preparePath('damaged-packs'));
+    else await session.runLocking(() => session.restic.repairIndex(session.signal));
+    await this.records.delete('flag', 'damaged');
+    for (const run of runs) await this.records.put('indexed', run);
+  }
+
+  async #listUnindexedRuns(): Promise<readonly string[]> {
+    const indexed = await this.records.list('indexed');
+    return (await this.records.list('running')).filter((run) => !indexed.includes(run));
+  }
+
+  async #create(model: RepositoryFiles | undefined, signal: AbortSignal): Promise<void> {
+    const lock = await this.#lock('creator', 'exclusive', Number.POSITIVE_INFINITY, signal);
+    try {
+      if (!(await this.exists())) await createRepository(this.options, model, signal);
+    } finally {
+      lock?.release();
+    }
+  }
+
+  async #lock(
+    name: string,
+    mode: 'shared' | 'exclusive',
+    waitMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<HeldLock | null> {
+    const endMs = performance.now() + waitMs;
+    try {
+      for (;;) {
+        if (signal?.aborted) throw resticCancelledFault(signal);
+        const lock = await tryLock(await this.records.preparePath(name), mode);
+        if (lock !== null || performance.now() >= endMs) return lock;
+        await sleep(POLL_MS * (0.5 + Math.random()));
+      }
+    } catch (error) {
+      throw asArchiveFault(error, 'cannot lock the restic repository');
+    }
+  }
+
+  /** restic would respect the lock of a killed process for half an hour, unless it has the same host name. */
+  #recordLocks(kind: 'shared-lock' | 'exclusive-lock'): RepositoryFiles {
+    const files = this.#files;
+    const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
+    return {
+      ...files,
+      write: async (path, bytes) => {
+        const id = toLockId(path);
+        if (id) await this.records.put(kind, id);
+        await files.write(path, bytes);
+      },
+      remove: async (path) => {
+        await files.remove(path);
+        const id = toLockId(path);
+        if (id) await this.records.delete(kind, id);
+      },
+    };
+  }
+
+  /** The caller's lock on this host must prove that their holders have ended. */
+  async #removeOwnLocks(kind: 'shared-lock' | 'exclusive-lock'): Promise<void> {
+    for (const id of await this.records.list(kind)) {
+      await this.#files.remove(`locks/${id}`).catch(ignoreCodes('ARCHIVE_DENIED'));
+      await this.records.delete(kind, id);
+    }
+  }
+}

@@ -1,0 +1,85 @@
+// Frees the space of removed archives in one repository. A snapshot is removed only if this controller has recorded it as
+// its own, because a manifest that names it may be in a store that this controller cannot see.
+import { TEMP_FOLDER } from '../repository-files.ts';
+import type { ResticSnapshot } from '../restic.ts';
+import type { StoreSession } from '../store-session.ts';
+import type { NodeRepository } from './node-repository.ts';
+
+/** A prune does not wait for a backup, which may take hours. The next prune does the work. */
+const WAIT_MS = 3_000;
+/** How long the data of an interrupted first backup is kept for the next attempt. */
+const PROGRESS_KEPT_MS = 14 * 86_400_000;
+
+export const formatRunTag = (run: string): string => `run=${run}`;
+export const formatStackTag = (stack: string): string => `stack=${stack}`;
+
+export interface PruneInput {
+  /** Lists the snapshots that the store's manifests name. */
+  readonly listReferenced: () => Promise<ReadonlySet<string>>;
+  /** A full store needs its space more than a first backup needs its progress. */
+  readonly isStoreFull: () => Promise<boolean>;
+}
+
+/** Returns how many snapshots it removed. Every step can be repeated after a crash. */
+export async function pruneRepository(repository: NodeRepository, input: PruneInput): Promise<number> {
+  const { records } = repository;
+  const pending = await Promise.all([records.list('running'), records.list('finished'), records.list('unneeded')]);
+  if (pending.flat().length === 0 && !(await records.read('flag', 'unpruned'))) return 0;
+  if (!(await repository.exists())) return 0;
+  let count = 0;
+  await repository.useAlone(WAIT_MS, undefined, async (session) => {
+    count = await pruneAlone(repository, session, input);
+  });
+  return count;
+}
+
+async function pruneAlone(repository: NodeRepository, session: StoreSession, input: PruneInput): Promise<number> {
+  const { records } = repository;
+  const { restic, files, signal } = session;
+  // No run is active, because each holds the shared lock until its manifest is stored.
+  const [interrupted, finished] = [await records.list('running'), await records.list('finished')];
+  const unneeded = new Set(await records.list('unneeded'));
+  const needed = await input.listReferenced();
+  const snapshots = await repository.listSnapshots();
+  const isNeeded = ({ id, original }: ResticSnapshot): boolean => needed.has(id) || needed.has(original);
+  const resumable = await listResumableRuns(repository, interrupted, snapshots.filter(isNeeded), input);
+  const abandoned = interrupted.filter((run) => !resumable.has(run));
+  const endedTags = new Set([...abandoned, ...finished].map(formatRunTag));
+  const obsolete = snapshots.filter(
+    (snapshot) =>
+      !isNeeded(snapshot) &&
+      (unneeded.has(snapshot.original) || unneeded.has(snapshot.id) || snapshot.tags.some((tag) => endedTags.has(tag))),
+  );
+  if (obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
+  const ids = obsolete.map(({ id }) => id);
+  await session.runLocking(() => restic.forget(ids, { signal }));
+  for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
+  for (const run of [...abandoned, ...finished])
+    for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
+  // restic would remove the packs that no snapshot names yet.
+  if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
+    await session.runLocking(() => restic.prune({ signal }));
+    for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
+    await records.delete('flag', 'unpruned');
+  }
+  return obsolete.length;
+}
+
+/** Selects the interrupted runs of stacks that have no archive in this repository yet. */
+async function listResumableRuns(
+  { records }: NodeRepository,
+  runs: readonly string[],
+  archived: readonly ResticSnapshot[],
+  { isStoreFull }: PruneInput,
+): Promise<ReadonlySet<string>> {
+  const tags = new Set(archived.flatMap((snapshot) => snapshot.tags));
+  const resumable = new Set<string>();
+  for (const run of runs) {
+    const record = await records.read('running', run);
+    if (record === null || tags.has(formatStackTag(record.text))) continue;
+    // The time counts from the first attempt, or a backup that fails every night would keep the space forever.
+    if (Date.now() - record.atMs > PROGRESS_KEPT_MS) return new Set();
+    resumable.add(run);
+  }
+  return resumable.size > 0 && (await isStoreFull()) ? new Set() : resumable;
+}

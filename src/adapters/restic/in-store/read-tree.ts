@@ -1,0 +1,152 @@
+// Presents a snapshot of a volume or folder as the entries of a tar, so that one set of checks serves both formats.
+import { StringDecoder } from 'node:string_decoder';
+import { fromByteString, toByteString } from '../../../core/archive/archive-tree.ts';
+import { normalizeArchivePath } from '../../../core/archive/safe-path.ts';
+import { type TarEntry, type TarEntryType, TarListing } from '../../../core/archive/tar-listing.ts';
+import { Fault } from '../../../core/fault.ts';
+import { parseJson } from '../../../core/json.ts';
+import { isWithin } from '../../../core/paths.ts';
+import type { EntryVisitor } from '../../../ports/archived-files.ts';
+import { TREE_ROOT } from '../../../ports/trees.ts';
+import { collectBuffers } from '../../process/collect-buffers.ts';
+import { getField } from '../output.ts';
+import type { StoreSession } from '../store-session.ts';
+
+/** `restic find` prints one JSON document, in which each entry starts like this. No string can contain it. */
+const ENTRY_START = '{"path":';
+const DOCUMENT_END = /\],"hits":\d+,"snapshot":"[0-9a-f]{64}"\}\]\s*$/;
+const MAX_ENTRY_LENGTH = 1024 * 1024;
+
+const ENTRY_TYPES: ReadonlyMap<unknown, TarEntryType> = new Map([
+  ['file', 'file'],
+  ['dir', 'directory'],
+  ['symlink', 'symlink'],
+  ['fifo', 'fifo'],
+  ['dev', 'block-device'],
+  ['chardev', 'character-device'],
+]);
+/** Go keeps the setuid, setgid and sticky bits in other places than Unix does. */
+const SPECIAL_BITS = [
+  [1 << 23, 0o4000],
+  [1 << 22, 0o2000],
+  [1 << 20, 0o1000],
+] as const;
+
+export interface TreeEntry extends TarEntry {
+  /** Equal for the names of one file. Null unless the entry is a file with several names. */
+  readonly inode: string | null;
+}
+
+/** Yields the entries at and below `path`. A byte of a name that is not UTF-8 becomes U+FFFD. */
+export async function* listTree(session: StoreSession, snapshot: string, path: string): AsyncGenerator<TreeEntry> {
+  // restic reports a folder that it cannot read among the entries, and still succeeds.
+  const unreadableFault = () =>
+    new Fault('ARCHIVE_DAMAGED', `restic snapshot ${snapshot} has a folder that is missing or damaged`);
+  const parse = (text: string): readonly TreeEntry[] => {
+    const node = parseJson(ENTRY_START + text);
+    if (typeof node !== 'object' || node === null) throw unreadableFault();
+    return toTreeEntries(node).filter((entry) => path === '' || isWithin(entry.path, path));
+  };
+  const decoder = new StringDecoder();
+  let rest = '';
+  let isFirst = true;
+  for await (const chunk of session.restic.find(snapshot, toSnapshotPath(path), session.signal)) {
+    const pieces = (rest + decoder.write(chunk)).split(ENTRY_START);
+    rest = pieces.pop()!;
+    if (rest.length > MAX_ENTRY_LENGTH) throw unreadableFault();
+    for (const piece of pieces) {
+      if (!isFirst) yield* parse(piece.replace(/,$/, ''));
+      else if (piece !== '[{"matches":[') throw unreadableFault();
+      isFirst = false;
+    }
+  }
+  if (!isFirst) yield* parse(rest.replace(DOCUMENT_END, ''));
+  else if (rest.trim() !== '[]') throw unreadableFault();
+}
+
+/** Presents the entries at and below `path` with their content, and reads no other file. */
+export async function scanTree(
+  session: StoreSession,
+  snapshot: string,
+  path: string,
+  { onEntry, onContent }: EntryVisitor,
+): Promise<void> {
+  // restic's tar has neither the selected entry itself, nor hard links, pipes and devices.
+  let top: TreeEntry | undefined;
+  const inodes = new Map<string, string>();
+  const contentless = new Set<string>();
+  for await (const entry of listTree(session, snapshot, path)) {
+    const hasContent = entry.type === 'file' || entry.type === 'directory' || entry.type === 'symlink';
+    if (!top || !hasContent) onEntry(entry, { extents: null });
+    top ??= entry;
+    if (!hasContent) contentless.add(entry.path);
+    // Two different names may look the same after such a replacement.
+    if (entry.inode !== null && !entry.path.includes('\ufffd')) inodes.set(entry.path, entry.inode);
+  }
+  if (top?.type !== 'file' && top?.type !== 'directory') return;
+  const content = session.restic.dump(snapshot, session.signal, toSnapshotPath(path));
+  if (top.type === 'file') return await passContent(content, top, onContent);
+  const firstNames = new Map<string, string>();
+  let isWanted = false;
+  const listing = new TarListing({
+    onEntry(found, layout) {
+      const name = found.path.replace(/\/$/, '').slice(TREE_ROOT.length);
+      const listedName = fromByteString(toByteString(name));
+      const inode = inodes.get(listedName);
+      const firstName = inode === undefined ? undefined : firstNames.get(inode);
+      isWanted = firstName === undefined && !(found.size === 0 && contentless.has(listedName));
+      if (firstName !== undefined)
+        onEntry({ ...found, path: name, type: 'hardlink', size: 0, linkTarget: firstName }, layout);
+      else if (isWanted) onEntry({ ...found, path: name }, layout);
+      if (inode !== undefined && firstName === undefined) firstNames.set(inode, name);
+    },
+    onContent: (bytes) => isWanted && onContent(bytes),
+  });
+  for await (const chunk of content) {
+    listing.write(chunk);
+    collectBuffers(chunk.length);
+  }
+  listing.end();
+}
+
+async function passContent(
+  content: AsyncIterable<Buffer>,
+  { path, size }: TarEntry,
+  onContent: EntryVisitor['onContent'],
+): Promise<void> {
+  let sizeBytes = 0;
+  for await (const chunk of content) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > size) break;
+    onContent(chunk);
+    collectBuffers(chunk.length);
+  }
+  if (sizeBytes !== size)
+    throw new Fault('PAYLOAD_CORRUPT', `${JSON.stringify(path)} does not have the size that its snapshot records`);
+}
+
+const toSnapshotPath = (path: string): string => (path === '' ? TREE_ROOT : `${TREE_ROOT}/${path}`);
+
+/** Returns nothing for a socket, which a tar does not hold either. */
+function toTreeEntries(node: object): readonly TreeEntry[] {
+  const getNumber = (name: string): number => Number(getField(node, name) ?? 0);
+  const type = ENTRY_TYPES.get(getField(node, 'type'));
+  if (type === undefined) return [];
+  const mode = getNumber('mode');
+  // A larger inode number is not exact in JavaScript.
+  const isLinked = type === 'file' && getNumber('links') > 1 && Number.isSafeInteger(getNumber('inode'));
+  return [
+    {
+      path: normalizeArchivePath(String(getField(node, 'path')).slice(TREE_ROOT.length + 1)) || '.',
+      type,
+      mode: SPECIAL_BITS.reduce((bits, [inGo, inUnix]) => (mode & inGo ? bits | inUnix : bits), mode & 0o777),
+      uid: getNumber('uid'),
+      gid: getNumber('gid'),
+      size: type === 'file' ? getNumber('size') : 0,
+      linkTarget: type === 'symlink' ? String(getField(node, 'linktarget') ?? '') : null,
+      mtime: String((Date.parse(String(getField(node, 'mtime'))) || 0) / 1000),
+      attributes: [],
+      inode: isLinked ? `${getNumber('device_id')}:${getNumber('inode')}:${getNumber('size')}` : null,
+    },
+  ];
+}

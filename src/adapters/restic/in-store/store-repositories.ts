@@ -1,0 +1,212 @@
+// The restic repositories inside one archive store, of which each node has its own, so that a node can neither read
+// nor spoil the backups of another. They have no password, because the store protects them as it does its blobs.
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { BlobRef } from '../../../core/archive/manifest.ts';
+import type { NodePayload, PayloadRecord, ResticLocation } from '../../../core/archive/payload.ts';
+import type { TarEntry } from '../../../core/archive/tar-listing.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { EntryVisitor } from '../../../ports/archived-files.ts';
+import type {
+  BlobWriter,
+  CopiedSnapshots,
+  NodeRepositories,
+  SnapshotAddress,
+  SnapshotCheck,
+  SnapshotReader,
+  TreeReader,
+  VerificationDepth,
+} from '../../../ports/blob-repository.ts';
+import type { RepositoryFiles, StoredTree } from '../../../ports/trees.ts';
+import { nullIfMissing } from '../../files/errno.ts';
+import { readSnapshot } from '../read-snapshot.ts';
+import { type SessionOptions, StoreSession } from '../store-session.ts';
+import { openBackupWriter } from './backup-writer.ts';
+import { copyPayloads } from './copy-payloads.ts';
+import { NodeRepository } from './node-repository.ts';
+import { pruneRepository } from './prune-repository.ts';
+import { listTree, scanTree } from './read-tree.ts';
+import { verifySnapshot } from './verify-snapshot.ts';
+
+const FULL_STORE_BYTES = 1024 ** 3;
+
+export interface StoreRepositoriesOptions extends Omit<SessionOptions, 'files'> {
+  openFiles(node: string): RepositoryFiles;
+  /** Returns a node's repository as restic's `-r` takes it, or null if its files are encrypted with age. */
+  formatAddress(node: string): string | null;
+  /** The local directory of the records and locks. */
+  readonly directory: string;
+  readonly isRemote: boolean;
+  /** Throws to refuse a writer. */
+  beforeAdding(): Promise<void>;
+  freeBytes(): Promise<number | null>;
+}
+
+export class StoreRepositories implements SnapshotReader, TreeReader, NodeRepositories {
+  readonly trees: TreeReader = this;
+  readonly #options: StoreRepositoriesOptions;
+
+  constructor(options: StoreRepositoriesOptions) {
+    this.#options = options;
+  }
+
+  readonly #getRepository = (node: string): NodeRepository => {
+    const { openFiles, directory, programs, cacheDirectory } = this.#options;
+    return new NodeRepository({ programs, cacheDirectory, files: openFiles(node) }, join(directory, node));
+  };
+
+  // --- writing
+
+  async open(stack: string, signal: AbortSignal): Promise<BlobWriter> {
+    const { isRemote, beforeAdding } = this.#options;
+    await beforeAdding();
+    return await openBackupWriter(this.#getRepository, { stack, isRemote }, signal);
+  }
+
+  async copyFrom(...[payloads, options]: Parameters<NodeRepositories['copyFrom']>): Promise<CopiedSnapshots> {
+    await this.#options.beforeAdding();
+    const verify = (payload: NodePayload) => this.verify(payload, 'full', options.signal);
+    return await copyPayloads(this.#getRepository, payloads, { ...options, verify });
+  }
+
+  async markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void> {
+    for (const [node, ofNode] of Map.groupBy(locations, (location) => location.node)) {
+      if (node === undefined) continue;
+      const { records } = this.#getRepository(node);
+      for (const { snapshot } of ofNode) await records.delete('unneeded', snapshot);
+      // The stack's earlier attempts have ended too, and the next prune removes what this one did not reuse.
+      const runs: string[] = [];
+      for (const run of await records.list('running'))
+        if ((await records.read('running', run))?.text === stack) runs.push(run);
+      if (runs.length > 1) await records.put('flag', 'unpruned');
+      for (const run of runs) await records.move(run, 'running', 'finished');
+    }
+  }
+
+  async markUnreferenced(locations: readonly ResticLocation[]): Promise<void> {
+    for (const { node, snapshot } of locations)
+      if (node !== undefined) await this.#getRepository(node).records.put('unneeded', snapshot);
+  }
+
+  async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
+    const { directory, freeBytes } = this.#options;
+    const isStoreFull = async (): Promise<boolean> => ((await freeBytes()) ?? FULL_STORE_BYTES) < FULL_STORE_BYTES;
+    let count = 0;
+    const errors: unknown[] = [];
+    // A damaged repository must not keep the others from being pruned.
+    for (const node of (await readdir(directory).catch(nullIfMissing)) ?? [])
+      try {
+        count += await pruneRepository(this.#getRepository(node), { listReferenced, isStoreFull });
+      } catch (error) {
+        errors.push(error);
+      }
+    if (errors.length > 0) throw errors[0];
+    return count;
+  }
+
+  // --- reading
+
+  async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
+    return (await this.locate(location, signal)) !== null;
+  }
+
+  async locate(location: ResticLocation, signal?: AbortSignal): Promise<SnapshotAddress | null> {
+    const { node } = location;
+    if (node === undefined) return null;
+    const snapshot = await this.#getRepository(node).find(location, signal);
+    return snapshot === null ? null : { repository: this.#options.formatAddress(node), snapshot };
+  }
+
+  async withTree<T>(payload: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T> {
+    const { repository, snapshot, node, release } = await this.#hold(payload.restic, signal);
+    try {
+      return await work({ files: repository.options.files, snapshot, node });
+    } finally {
+      release();
+    }
+  }
+
+  read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#stream(location, signal, (session, id) =>
+      readSnapshot(session.uncached, { id, tree: location.tree }, { location, blob }, session.signal),
+    );
+  }
+
+  list({ restic }: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry> {
+    return this.#stream(restic, signal, (session, snapshot) => listTree(session, snapshot, path));
+  }
+
+  async scan({ restic }: PayloadRecord, path: string, visitor: EntryVisitor, signal: AbortSignal): Promise<void> {
+    await this.#use(restic, signal, (repository, snapshot) =>
+      StoreSession.use(repository.options, signal, (session) => scanTree(session, snapshot, path, visitor)),
+    );
+  }
+
+  async verify(payload: PayloadRecord, depth: VerificationDepth, signal?: AbortSignal): Promise<SnapshotCheck> {
+    const { format, restic, blob } = payload;
+    if (format === 'restic' || restic === undefined)
+      return await this.#use(restic, signal, (repository, id) =>
+        verifySnapshot(repository, id, payload, depth, signal),
+      );
+    for await (const _ of this.read(restic, blob, signal));
+    return { sizeBytes: blob.sizeBytes, isSample: false };
+  }
+
+  async #use<T>(
+    location: ResticLocation | undefined,
+    signal: AbortSignal | undefined,
+    work: (repository: NodeRepository, snapshot: string) => Promise<T>,
+  ): Promise<T> {
+    const { repository, snapshot, release } = await this.#hold(location, signal);
+    try {
+      return await work(repository, snapshot);
+    } catch (error) {
+      throw await noteDamage(repository, error);
+    } finally {
+      release();
+    }
+  }
+
+  async *#stream<T>(
+    location: ResticLocation | undefined,
+    signal: AbortSignal | undefined,
+    read: (session: StoreSession, snapshot: string) => AsyncIterable<T>,
+  ): AsyncGenerator<T> {
+    const { repository, snapshot, release } = await this.#hold(location, signal);
+    let session: StoreSession | undefined;
+    try {
+      session = await StoreSession.open(repository.options, signal);
+      yield* read(session, snapshot);
+    } catch (error) {
+      throw await noteDamage(repository, session ? session.explain(error) : error);
+    } finally {
+      session?.close();
+      release();
+    }
+  }
+
+  /** A prune rewrites packs, which a reader would take for damage. Throws ARCHIVE_MISSING. */
+  async #hold(location: ResticLocation | undefined, signal: AbortSignal | undefined) {
+    const node = location?.node;
+    if (location === undefined || node === undefined)
+      throw new Fault('ARCHIVE_MISSING', 'the payload is in no restic repository of the archive store');
+    const repository = this.#getRepository(node);
+    const lock = await repository.share(signal);
+    try {
+      const snapshot = await repository.find(location, signal);
+      if (snapshot !== null) return { repository, snapshot, node, release: () => lock.release() };
+      throw new Fault('ARCHIVE_MISSING', `${repository.options.files.url} has no snapshot ${location.snapshot}`, {
+        data: { snapshot: location.snapshot },
+      });
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+  }
+}
+
+/** restic never writes data that its index lists, so the next backup must repair the repository first. */
+async function noteDamage({ records }: NodeRepository, error: unknown): Promise<unknown> {
+  if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await records.put('flag', 'damaged').catch(() => {});
+  return error;
+}

@@ -1,0 +1,50 @@
+// Checks that a snapshot can be read. restic compares each piece with its digest, and the tree ID covers all of those.
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import type { SnapshotCheck, VerificationDepth } from '../../../ports/blob-repository.ts';
+import { TREE_ROOT } from '../../../ports/trees.ts';
+import { collectBuffers } from '../../process/collect-buffers.ts';
+import { StoreSession } from '../store-session.ts';
+import type { NodeRepository } from './node-repository.ts';
+
+/** A snapshot within both limits is always read in full. */
+const SMALL_BYTES = 256 * 1024 * 1024;
+const SMALL_ENTRIES = 5_000;
+/** A sample has this share of the snapshot's size, but at least the minimum. */
+const SAMPLE_SHARE = 1 / 30;
+const MIN_SAMPLE_BYTES = 1024 ** 3;
+/** restic cannot divide a repository further. */
+const MAX_PARTS = 256;
+/** Whole packs are much faster to read than single files, which outweighs reading those of other snapshots too. */
+const MAX_OVERREAD = 4;
+
+/** The caller holds the shared lock. Throws ARCHIVE_DAMAGED. */
+export async function verifySnapshot(
+  repository: NodeRepository,
+  snapshot: string,
+  { blob, entries }: PayloadRecord,
+  depth: VerificationDepth,
+  signal: AbortSignal | undefined,
+): Promise<SnapshotCheck> {
+  const { records, options } = repository;
+  if (blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES) {
+    if (depth === 'quick') return { sizeBytes: 0, isSample: true };
+    const storedBytes = (await options.files.list('data/')).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const sampleBytes = Math.max(MIN_SAMPLE_BYTES, blob.sizeBytes * SAMPLE_SHARE);
+    const parts = depth === 'full' ? 1 : Math.min(MAX_PARTS, Math.ceil(storedBytes / sampleBytes) || 1);
+    if (depth === 'sample' || storedBytes <= blob.sizeBytes * MAX_OVERREAD) {
+      const turn = Number((await records.read('flag', 'sample'))?.text) || 0;
+      const check = (session: StoreSession) => session.restic.check((turn % parts) + 1, parts, session.signal);
+      if (await StoreSession.use(options, signal, check)) {
+        if (parts === 1) return { sizeBytes: blob.sizeBytes, isSample: false };
+        await records.put('flag', 'sample', String(turn + 1));
+        return { sizeBytes: Math.round(storedBytes / parts), isSample: true };
+      }
+      // The damage may be in another snapshot, which only reading this one can tell.
+      await records.put('flag', 'damaged');
+    }
+  }
+  await StoreSession.use(options, signal, async (session) => {
+    for await (const chunk of session.uncached.dump(snapshot, session.signal, TREE_ROOT)) collectBuffers(chunk.length);
+  });
+  return { sizeBytes: blob.sizeBytes, isSample: false };
+}
