@@ -44,6 +44,8 @@ export interface ArchiveBackend {
   readonly replicas?: readonly Replica[];
   /** The restic repository, for stacks that choose to store their payloads there. */
   readonly repository?: BlobRepository | null;
+  /** Says why this host cannot run restic, or returns null if it can. Absent in a simulation. */
+  findResticProblem?(signal: AbortSignal): Promise<string | null>;
   /** Absent if the payloads are not real tars, as in a simulation. */
   readonly files?: ArchivedFiles;
   /** Returns one line with the controller's public key and the signature. Creates the key on first use. */

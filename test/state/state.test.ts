@@ -61,6 +61,7 @@ const KEYS = {
     secretRedirects: 'secrets-of/',
     drillSchedules: 'drill-schedule/',
     rehearsals: 'rehearsals/',
+    drillRounds: 'drill-round/',
     lastDrills: 'last-drill/',
     lastPassedDrills: 'last-verified/',
   },

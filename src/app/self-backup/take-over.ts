@@ -1,6 +1,8 @@
 // The second half of a bootstrap: starts a new ledger, checks each node, and claims the fleet from the lost controller.
+import { INSTALL_RESTIC } from '../../core/archive/restic-help.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import { describeResticNeed, listAllStores } from '../../operations/archive/restic-needs.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { skipMissedSlots } from '../../operations/jobs/job-schedule.ts';
 import { recreateNetworks } from '../../operations/runtime/external-networks.ts';
@@ -43,6 +45,9 @@ export async function takeOver(
   if (findController(ctx) === null) await acceptTip(ctx, warn, signal);
   const fleet = (await readCurrentFleet(ctx).catch(ignoreCodes('GIT_OBJECT_MISSING')))?.fleet ?? null;
   const archives = await findLatestArchives(deps, warn);
+  const problem = await deps.archives?.findResticProblem?.(signal);
+  const need = problem && deps.archives && (await describeResticNeed(problem, listAllStores(deps.archives)));
+  if (need) warn(`${need}; ${INSTALL_RESTIC}`);
   const declared = [...(fleet?.stacks.keys() ?? []), ...(fleet?.broken.keys() ?? [])];
   const inventory = listInventory(deps);
   const byNode = groupByNode([

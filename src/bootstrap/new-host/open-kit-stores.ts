@@ -2,6 +2,8 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createBackupSeal } from '../../adapters/archive/backup-seal.ts';
+import { DirStore } from '../../adapters/archive/directory/dir-store.ts';
+import { openRemoteStore } from '../../adapters/archive/open-remote-store.ts';
 import { openSigningKey, SIGNING_KEY_FILE } from '../../adapters/archive/signing.ts';
 import { redactor } from '../../adapters/process/redact.ts';
 import { openAgeIdentity } from '../../adapters/vault/identity.ts';
@@ -10,6 +12,7 @@ import type { RecoveryKit } from '../../core/self-backup/contents.ts';
 import { type NewLayout, redirectPaths, relocateSetup } from '../../core/self-backup/relocate.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { BackupStore } from '../../operations/self-backup/backup-store.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { openBackupPlaces } from '../backup-places.ts';
 import { parseArchives } from '../settings/archives.ts';
 import { parseConfigText } from '../settings/config-file.ts';
@@ -26,7 +29,7 @@ export interface KitStoresInput {
 /** A credential file or variable that this host already has comes first, so that it can replace an outdated one. */
 export async function withKitStores<T>(
   { kit, layout, ownConfig, scratchDir }: KitStoresInput,
-  use: (stores: readonly BackupStore[]) => Promise<T>,
+  use: (stores: readonly BackupStore[], archiveStores: readonly ArchiveStore[]) => Promise<T>,
 ): Promise<T> {
   const relocated = relocateSetup(kit, await parseConfigText('windlass.yaml', kit.settingsText), layout);
   mkdirSync(scratchDir, { recursive: true, mode: 0o700 });
@@ -52,11 +55,21 @@ export async function withKitStores<T>(
     redactor.add(value);
     return value;
   };
-  const places = openBackupPlaces(kit.controller, layout.stateDir, archives, { secret, identity, env, redactor });
+  const tools = { secret, identity, env, redactor };
+  const places = openBackupPlaces(kit.controller, layout.stateDir, archives, tools);
+  // These stores only serve manifests, and connect on first use.
+  const archiveStores = [archives.place, ...(archives.replicas ?? []).map(({ place }) => place)].map((place) =>
+    place && place.kind !== 'dir'
+      ? openRemoteStore(place, { ...tools, recipients: [] }).store
+      : new DirStore({ directory: place?.directory ?? join(layout.stateDir, 'archives') }),
+  );
   const seal = createBackupSeal(() => signingKey, identity);
   try {
-    return await use(places.map((place) => new BackupStore(place, seal, kit.controller)));
+    return await use(
+      places.map((place) => new BackupStore(place, seal, kit.controller)),
+      archiveStores,
+    );
   } finally {
-    for (const { store } of places) await store.close().catch(() => {});
+    for (const store of [...places.map((place) => place.store), ...archiveStores]) await store.close().catch(() => {});
   }
 }

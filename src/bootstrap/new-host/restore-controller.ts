@@ -4,15 +4,18 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RealClock } from '../../adapters/clock/real-clock.ts';
 import { redactor } from '../../adapters/process/redact.ts';
+import { findResticProblem } from '../../adapters/restic/find-restic.ts';
 import { deriveAgeRecipient } from '../../adapters/vault/age.ts';
 import { decryptKit } from '../../adapters/vault/kit-file.ts';
 import type { Call } from '../../app/call.ts';
 import type { BootstrapInput, BootstrapResult, KitCheck } from '../../app/self-backup/report.ts';
 import { type Flags, textFlag } from '../../cli/command.ts';
+import { INSTALL_RESTIC } from '../../core/archive/restic-help.ts';
 import { parseKit, type RecoveryKit } from '../../core/self-backup/contents.ts';
 import { type NewLayout, planLayout } from '../../core/self-backup/relocate.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import { describeResticNeed } from '../../operations/archive/restic-needs.ts';
 import { assertControllerGone, type FoundBackup, findNewestBackup } from '../../operations/self-backup/find-backup.ts';
 import { isRunningHere } from '../lease-owner.ts';
 import { openApp } from '../open-app.ts';
@@ -66,13 +69,17 @@ export async function checkKit(flags: Flags, input: BootstrapInput, { signal }: 
   const opened = await openKit(flags, input);
   const scratchDir = mkdtempSync(join(tmpdir(), 'windlass-'));
   try {
-    const found = await withKitStores({ ...opened, scratchDir }, (stores) => findNewestBackup(stores, signal));
+    const problem = await findResticProblem(signal);
+    const { found, need } = await withKitStores({ ...opened, scratchDir }, async (stores, archiveStores) => ({
+      found: await findNewestBackup(stores, signal),
+      need: problem && (await describeResticNeed(problem, archiveStores)),
+    }));
     const { files, omitted } = await mergeSetups({ ...opened, found });
     const unsaved = omitted.map(({ path, problem }) => `${path} is not backed up: it ${problem}`);
     return {
       backup: { madeAtMs: found.entry.madeAtMs, store: found.store },
       files: [opened.layout.settingsPath, ...files.map(({ path }) => path).sort()],
-      warnings: [...listSearchWarnings(found, opened.kit), ...unsaved],
+      warnings: [...listSearchWarnings(found, opened.kit), ...unsaved, ...(need ? [`${need}; ${INSTALL_RESTIC}`] : [])],
     };
   } finally {
     rmSync(scratchDir, { recursive: true, force: true });

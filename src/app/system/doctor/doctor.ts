@@ -19,6 +19,7 @@ import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
 import { checkRecovery } from './recovery-check.ts';
 import { checkReplicaRetention } from './replica-check.ts';
+import { checkResticProgram } from './restic-check.ts';
 import { checkSettings } from './settings-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
@@ -62,7 +63,10 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   results.push(...(await checkReplicaRetention(ctx, results)));
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;
-  if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
+  const missingRestic = await checkResticProgram(ctx, signal);
+  results.push(...missingRestic);
+  if (repository && missingRestic.length === 0)
+    await check('restic', '', () => doctorChecks.repository(repository, signal));
   results.push(...(await (await import('./space-checks.ts')).checkSpace(ctx, results, signal)));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
   results.push(...(await checkRecovery(ctx.deps)));

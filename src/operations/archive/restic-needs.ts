@@ -1,0 +1,37 @@
+// Finds the archives that cannot be restored without the restic program, so that its absence is named in time.
+
+import { readManifest } from '../../core/archive/manifest.ts';
+import { ignoreFault } from '../../core/fault.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
+
+type ListedStore = Pick<ArchiveStore, 'list' | 'manifest'>;
+
+/** Reads only the manifest, which needs no restic. An archive that cannot be read counts as having no such data. */
+export async function isInRestic(store: ListedStore, id: string): Promise<boolean> {
+  const parsed = await store
+    .manifest(id)
+    .then(({ bytes }) => readManifest(bytes))
+    .catch(ignoreFault);
+  return parsed?.kind === 'archive' && parsed.manifest.payloads.some(({ restic }) => restic !== undefined);
+}
+
+export const listAllStores = ({ own, store, replicas = [] }: ArchiveBackend): readonly ListedStore[] => [
+  own ?? store,
+  ...replicas.map((replica) => replica.store),
+];
+
+/** Adds to `problem` whose archives need restic, or returns null if none do. The callers report unreadable stores. */
+export async function describeResticNeed(problem: string, stores: readonly ListedStore[]): Promise<string | null> {
+  const [stacks, seen] = [new Set<string>(), new Set<string>()];
+  for (const store of stores)
+    for (const entry of (await store.list().catch(ignoreFault)) ?? []) {
+      if (entry.kind !== 'archive' || stacks.has(entry.stack) || seen.has(entry.id)) continue;
+      seen.add(entry.id);
+      if (await isInRestic(store, entry.id)) stacks.add(entry.stack);
+    }
+  return stacks.size === 0
+    ? null
+    : `${problem}, so archives of ${formatNameList([...stacks].sort())} cannot be restored`;
+}
