@@ -48,7 +48,7 @@ it.for(['tar', 'restic'])('leaves out the photos of a %s archive', { timeout: 60
       apiVersion: 'windlass/v1',
       kind: 'Stack',
       backup: { bulk: ['uploads', './html/data'], restic: format === 'restic' ? ['**'] : [] },
-      hooks: { test: [{ exec: { service: 'app', command: CHECK } }] },
+      hooks: { test: [{ exec: { service: 'app', command: ['sh', '-c', CHECK] } }] },
     }),
   });
   fleet.push(declare(1));
@@ -75,13 +75,13 @@ it.for(['tar', 'restic'])('leaves out the photos of a %s archive', { timeout: 60
   fleet.push(declare(2));
   const rehearsal = JSON.parse(await run('rehearse', name, '-o', 'json'));
   expect(rehearsal.outcome).toBe('passed');
-  expect(rehearsal.notExercised).toContainEqual(expect.stringContaining('600 of the 604 files in uploads'));
+  expect(rehearsal.notExercised).toContainEqual(expect.stringContaining('600 of 604 files in uploads'));
   expect(rehearsal.notExercised).toContainEqual(expect.stringContaining('./html/data'));
   expect((await readSeen())[0]).toBe('0');
 
   const drill = JSON.parse(await run('backups', 'drill', name, '-o', 'json'));
   expect(drill.outcome).toBe('verified');
-  expect(drill.message).toContain('rolling sample of 304 of the 604 files in uploads');
+  expect(drill.message).toContain('rolling sample of 304 of 604 files in uploads');
   const [count, firstPhoto] = await readSeen();
   expect(count).toBe('301');
   await run('backups', 'drill', name);

@@ -9,7 +9,7 @@ import { type BackupDataSource, formatSourceGlob, listBulkFolders } from '../../
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { PartialPayload } from '../../../state/records/restore-plan.ts';
-import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { requireArchiveTools, requireTrees } from '../../archive/read-archive.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
 
@@ -51,7 +51,7 @@ async function selectBulkData(
     const scan = async (selector: BulkSelector): Promise<BulkSelector> => {
       if (format !== 'restic')
         await files?.scan(store.readBlob(payload.blob.digest, signal), payload, (entry) => selector.add(entry));
-      else for await (const entry of store.trees?.list(payload, '', signal) ?? []) selector.add(entry);
+      else for await (const entry of requireTrees(store).list(payload, '', signal)) selector.add(entry);
       return selector;
     };
     const first = await scan(new BulkSelector(folders, sample));
@@ -86,14 +86,14 @@ export async function withBulkData<Member extends { readonly stack: string; read
   return completed;
 }
 
-const formatCount = (count: number): string => count.toLocaleString('en-US');
+const describeShare = (files: number, { totalFiles, label }: BulkData): string =>
+  `${files.toLocaleString('en-US')} of ${totalFiles.toLocaleString('en-US')} ${totalFiles === 1 ? 'file' : 'files'} in ${label}`;
 
-/** Completes "not exercised". */
-export const describeLeftOutFiles = ({ label, totalFiles, restoredFiles }: BulkData): string =>
-  `${formatCount(totalFiles - restoredFiles)} of the ${formatCount(totalFiles)} files in ${label} are left out (\`backup.bulk\`)`;
+export const describeLeftOutFiles = (data: BulkData): string =>
+  `\`backup.bulk\` leaves out ${describeShare(data.totalFiles - data.restoredFiles, data)}`;
 
-export const describeSample = ({ label, totalFiles, restoredFiles }: BulkData): string =>
-  `checked a rolling sample of ${formatCount(restoredFiles)} of the ${formatCount(totalFiles)} files in ${label}`;
+export const describeSample = (data: BulkData): string =>
+  `checked a rolling sample of ${describeShare(data.restoredFiles, data)}`;
 
 /** Returns what to add to the message of a failure, which the missing files may have caused. */
 export const mentionBulkData = (bulk: readonly BulkData[]): string =>
