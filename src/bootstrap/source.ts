@@ -15,11 +15,18 @@ import type { FetchRevision, PullRequestMirror } from '../ports/pull-request-mir
 import type { Source, SourceSpec } from '../ports/source.ts';
 import type { DependencyOptions } from './options.ts';
 
+function describeLoginCure({ access = {}, source }: DependencyOptions): string {
+  const [kind, path] = /^https?:/i.test(source.url) ? ['token', access.passwordFile] : ['key', access.sshKeyFile];
+  if (path === undefined) return '';
+  return `put a new ${kind} into ${path}, or run \`sudo windlass setup --git-${kind}-file FILE\` in the checkout`;
+}
+
 export function openConfiguredSource(
   options: DependencyOptions,
   stateDir: string,
   clock: Clock,
   lastAccepted: SourceSpec | null,
+  loginAdvice = describeLoginCure(options),
 ): {
   readonly source: Source;
   readonly pullRequestMirror: PullRequestMirror;
@@ -52,6 +59,7 @@ export function openConfiguredSource(
     tags: Boolean(options.trust?.anchor),
     verifiesTagName: (options.trust?.deploy ?? 'none') !== 'none',
     credentials,
+    loginAdvice,
     network,
     submodules,
   });

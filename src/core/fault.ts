@@ -164,7 +164,10 @@ export const FAULTS = {
   },
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
-  GIT_AUTH: { retry: 'manual', help: 'correct the credentials of the source' },
+  GIT_AUTH: {
+    retry: 'manual',
+    help: 'correct the credentials of the source; in its checkout, `sudo windlass setup` asks for a new token or key',
+  },
   SUBMODULE_PENDING: { retry: 'retry', help: 'wait: the stack is deployed on the poll after the fetch' },
   SUBMODULE_UNAVAILABLE: {
     retry: 'retry',

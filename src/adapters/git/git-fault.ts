@@ -6,6 +6,8 @@ interface ErrorRule {
   readonly pattern: RegExp;
   readonly code: FaultCode;
   readonly summary: string;
+  /** For GIT_AUTH: the side of the connection that was not accepted. */
+  readonly refused?: 'login' | 'host key';
 }
 
 const REDIRECT = /(returned error: |HTTP )30[12378]\b/i;
@@ -40,6 +42,7 @@ const ERROR_RULES: readonly ErrorRule[] = [
   {
     pattern: /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|No .* host key is known/i,
     code: 'GIT_AUTH',
+    refused: 'host key',
     summary:
       "the SSH host key is unknown or has changed; verify the output of `ssh-keyscan HOST`, save it as a known hosts file, and set the source's `knownHostsFile` in windlass.yaml to that file (~/.ssh is not read)",
   },
@@ -47,6 +50,7 @@ const ERROR_RULES: readonly ErrorRule[] = [
     pattern:
       /Authentication failed|could not read (Username|Password)|invalid credentials|Permission denied \(|HTTP Basic: Access denied|(returned error: |HTTP )(401|403)\b|terminal prompts disabled|Permission to .* denied/i,
     code: 'GIT_AUTH',
+    refused: 'login',
     summary: 'authentication failed',
   },
   {
@@ -101,7 +105,7 @@ export function toFetchFault(source: string, stderr: string): Fault {
   const code = rule?.code ?? 'GIT_UNREACHABLE';
   const summary = rule?.summary ?? 'cannot fetch the source';
   return new Fault(code, `${source}: ${summary}${gitMessage === '' ? '' : ` (git: ${gitMessage})`}`, {
-    data: { source, said: gitMessage },
+    data: { source, said: gitMessage, ...(rule?.refused && { refused: rule.refused }) },
   });
 }
 

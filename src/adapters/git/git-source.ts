@@ -60,6 +60,8 @@ export interface SourceOptions extends RefHints {
   readonly limits?: SourceLimits;
   /** Called for each fetch, so that rotating a credential needs no restart. */
   readonly credentials?: () => Promise<Credentials>;
+  /** Says how to replace the credentials. It ends the message of a fetch whose login was refused. */
+  readonly loginAdvice?: string;
   readonly programs?: Programs;
   readonly submodules?: SubmoduleStore;
   /** Also fetches the tags under `refs/tags/windlass/`, which may contain signed statements. */
@@ -151,6 +153,9 @@ class GitSource implements Source {
       if (signal?.aborted && !(error instanceof Fault)) {
         throw new Fault('CANCELLED', `${this.spec.name}: the fetch was cancelled`, { cause: error });
       }
+      const { loginAdvice } = this.#options;
+      if (loginAdvice && error instanceof Fault && error.data['refused'] === 'login')
+        throw new Fault(error.code, `${error.message}; ${loginAdvice}`, { data: error.data });
       throw error;
     }
   }

@@ -65,7 +65,8 @@ export async function writeKit({ deps }: OperationContext, input: KitInput, { si
   if (reached === undefined)
     throw new Fault('ARCHIVE_FAILED', `no kit was written: ${stores.map(({ failure }) => failure).join('; ')}`);
   await installation.writeKit(file, JSON.stringify(kit), lock);
-  state.controller.kit.put({ path: file, madeAtMs: kit.madeAtMs, digests });
+  const recipients = 'recipients' in lock && { recipients: lock.recipients };
+  state.controller.kit.put({ path: file, madeAtMs: kit.madeAtMs, digests, ...recipients });
   const message = `a recovery kit with the controller's keys was written to ${file}`;
   publishEvent(deps, { stack: FLEET, level: 'info', reason: 'SecretsExported', message, revision: '' });
   const omitted = state.controller.backupCopies.get(reached.store)?.omitted ?? [];

@@ -15,6 +15,7 @@ export interface FoundInstallation {
   /** What the state remembers. */
   readonly overlay: string | null;
   readonly kitPath: string | null;
+  readonly kitRecipients: readonly string[];
 }
 
 /** How the checkout's HEAD relates to the branch that the controller will follow. */
@@ -45,6 +46,8 @@ export interface SetupHost {
   readonly found: FoundInstallation;
   /** The home folder of the checkout's owner. */
   readonly home: string;
+  /** That owner's user name, or the empty string for root. */
+  readonly ownerName: string;
   /** Returns null if the file does not exist. */
   readFile(path: string): Promise<string | null>;
   /** Registers a secret for redaction. */
@@ -57,7 +60,7 @@ export interface SetupHost {
   };
   /** Lists the variables of this shell that the service needs, and does not have yet. */
   listNewVariables(draft: Draft): Variables;
-  /** Throws if the settings are invalid, or if a file of the draft exists with other content. */
+  /** Throws if the settings are invalid. */
   validate(draft: Draft): Promise<void>;
   /** Fetches as the service will. Without a commit to compare, the result is `level`. */
   testSource(draft: Draft, head: string | null): Promise<CheckoutPosition>;
@@ -67,6 +70,8 @@ export interface SetupHost {
   /** Lists the store, and writes and deletes a file there. */
   testReplica(draft: Draft, name: string): Promise<void>;
   testKit(path: string, recipients: readonly string[]): Promise<void>;
+  /** Whether the last recovery kit is still in its place, and opens with the passphrase. */
+  opensKit(passphrase: string): Promise<boolean>;
   inspectController(): Promise<ControllerCondition>;
   planService(): Promise<ServicePlan>;
 
@@ -74,6 +79,8 @@ export interface SetupHost {
   write(draft: Draft, variables?: Variables): Promise<void>;
   /** Runs `trust init` as the checkout's owner. */
   commitPolicy(keys: readonly { readonly name: string; readonly text: string }[], ref: string): Promise<void>;
+  /** Tells `windlass request` in this checkout which key to sign with. Returns false if git refuses. */
+  recordSigningKey(key: string): Promise<boolean>;
   /** Pushes as the checkout's owner, and never by force. */
   push(draft: Draft, remote: string, ref: string): Promise<void>;
   /** Returns once the controller runs with the settings, and has accepted a commit. */

@@ -40,11 +40,13 @@ export async function findInstallation(flags: Flags, clone: Clone | null, home: 
 
 function readState(stateDir: string) {
   assertBootstrapFinished(stateDir);
-  if (!existsSync(join(stateDir, 'windlass.db'))) return { accepted: null, overlay: null, kitPath: null };
+  if (!existsSync(join(stateDir, 'windlass.db')))
+    return { accepted: null, overlay: null, kitPath: null, kitRecipients: [] };
   return withState(stateDir, ({ state }) => ({
     accepted: state.source.acceptedCommits.get(state.source.lastSpec.get()?.name ?? 'main'),
     overlay: storedOverlay(state),
     kitPath: state.controller.kit.get()?.path ?? null,
+    kitRecipients: state.controller.kit.get()?.recipients ?? [],
   }));
 }
 

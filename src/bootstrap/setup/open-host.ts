@@ -20,7 +20,7 @@ import { createSetupFault, findOwner, getOwnCommand, type Owner } from './progra
 import { installService, planService } from './service.ts';
 import { createAnswerTests } from './test-answers.ts';
 import { inspectController, superviseStart } from './watch-controller.ts';
-import { assertNothingReplaced, readIfExists, writeDraft } from './write-files.ts';
+import { readIfExists, writeDraft } from './write-files.ts';
 
 /** The settings take the place of these, or they end with the login. */
 const SHELL_ONLY = [
@@ -45,6 +45,7 @@ export async function openSetupHost(flags: Flags, clone: Clone | null, signal: A
   return {
     found,
     home: owner.home,
+    ownerName: owner.name,
     ...createAnswerTests(found, clone, signal),
     readFile: async (path) => readIfExists(path),
     hide: (value) => redactor.add(value),
@@ -58,7 +59,6 @@ export async function openSetupHost(flags: Flags, clone: Clone | null, signal: A
       return Object.fromEntries(needed.filter(([name]) => !Object.hasOwn(known, name))) as Variables;
     },
     async validate(draft) {
-      assertNothingReplaced(draft);
       await parseConfigText(settingsPath, draft.text);
     },
     inspectController: async () =>
@@ -74,6 +74,8 @@ export async function openSetupHost(flags: Flags, clone: Clone | null, signal: A
       process.chdir(found.workDir);
     },
     commitPolicy: (keys, ref) => commitPolicy(owner, keys, ref),
+    recordSigningKey: async (key) =>
+      (await owner.run(['git', 'config', '--local', 'windlass.signingKey', key])).exitCode === 0,
     push: (draft, remote, ref) => push(owner, draft, remote, ref),
     startService: (plan, needsRestart) =>
       superviseStart({ state: stateDir, config: settingsPath }, () => installService(plan, needsRestart), signal),

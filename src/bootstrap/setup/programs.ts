@@ -12,6 +12,8 @@ export type ProgramResult = Pick<RunOutput, 'exitCode' | 'stdout' | 'stderr'>;
 
 export interface Owner {
   readonly home: string;
+  /** Empty for root. */
+  readonly name: string;
   run(command: readonly string[], variables?: Readonly<Record<string, string>>): Promise<ProgramResult>;
 }
 
@@ -45,6 +47,7 @@ export async function findOwner(checkout: string | null): Promise<Owner> {
   const shell = { ...process.env, ...(name !== '' && { HOME: home, USER: name, LOGNAME: name }) };
   return {
     home,
+    name: name || (process.getuid?.() === 0 ? '' : (process.env['USER'] ?? '')),
     run: (command, variables) => runProgram([...prefix, ...command], checkout ?? '/', { ...shell, ...variables }),
   };
 }

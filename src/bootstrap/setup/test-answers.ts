@@ -1,6 +1,6 @@
 // Tests the answers of `windlass setup` with the controller's own adapters, before anything is written.
 
-import { mkdtemp, rm, rmdir, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { probeRemoteStore } from '../../adapters/archive/open-remote-store.ts';
@@ -9,12 +9,14 @@ import { pathExists } from '../../adapters/files/disk-calls.ts';
 import { getErrnoCode } from '../../adapters/files/errno.ts';
 import { readSmallFile } from '../../adapters/files/small-file.ts';
 import { assertDurable, findExistingParent } from '../../adapters/files/volatile-paths.ts';
+import { actAsOwner } from '../../adapters/git/clone/owner.ts';
 import { openCloneGit } from '../../adapters/git/clone/run-git.ts';
 import { sendNotification } from '../../adapters/notify/send.ts';
 import { redactor } from '../../adapters/process/redact.ts';
 import { run } from '../../adapters/process/run.ts';
 import { encryptWithAge } from '../../adapters/vault/age.ts';
 import { openAgeIdentity } from '../../adapters/vault/identity.ts';
+import { decryptKit } from '../../adapters/vault/kit-file.ts';
 import type { CheckoutPosition, FoundInstallation, SetupHost } from '../../app/setup/setup-host.ts';
 import { createTestMessage } from '../../app/system/test-receivers.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
@@ -31,7 +33,10 @@ import { parseReceivers } from '../settings/notify.ts';
 import { parseAccess, resolveSource } from '../settings/source.ts';
 import { openConfiguredSource } from '../source.ts';
 
-type AnswerTests = Pick<SetupHost, 'testSource' | 'testAddress' | 'testReceiver' | 'testReplica' | 'testKit'>;
+type AnswerTests = Pick<
+  SetupHost,
+  'testSource' | 'testAddress' | 'testReceiver' | 'testReplica' | 'testKit' | 'opensKit'
+>;
 
 export function createAnswerTests(found: FoundInstallation, clone: Clone | null, signal: AbortSignal): AnswerTests {
   const { stateDir, workDir } = found;
@@ -65,6 +70,7 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
           scratch,
           new RealClock(),
           null,
+          '',
         );
         try {
           if (head === null || clone === null) return await source.fetch().then(() => ({ position: 'level' }));
@@ -112,10 +118,23 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
       await testFolder(dirname(path));
       if (recipients.length > 0) await encryptWithAge(recipients, '');
     },
+
+    async opensKit(passphrase) {
+      const { kitPath } = found;
+      if (kitPath === null) return false;
+      const keys = { askPassphrase: async () => passphrase, identity: undefined };
+      const kit = await readFile(kitPath, 'utf8').catch(() => '');
+      return (await decryptKit(kit, kitPath, keys).catch(ignoreCodes('KIT_INVALID', 'KIT_KEY_WRONG'))) !== null;
+    },
   };
 }
 
 async function listCommits({ folder }: Clone, range: string): Promise<readonly string[]> {
-  const { stdout } = await openCloneGit({ folder, run, env: process.env }).run(['rev-list', '--oneline', range, '--']);
+  const { stdout } = await openCloneGit(await actAsOwner({ folder, run, env: process.env })).run([
+    'rev-list',
+    '--oneline',
+    range,
+    '--',
+  ]);
   return stdout.trimEnd().split('\n');
 }

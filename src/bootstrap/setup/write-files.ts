@@ -1,12 +1,11 @@
 // Writes the files of `windlass setup`. The settings come last, so they never name a file that is missing.
 import { chmodSync, chownSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { getErrnoCode } from '../../adapters/files/errno.ts';
-import { createPrivateFile, replacePrivateFile } from '../../adapters/files/private-file.ts';
+import { replacePrivateFile } from '../../adapters/files/private-file.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Variables } from '../../core/self-backup/contents.ts';
 import { formatEnvironment } from '../../core/self-backup/variables.ts';
 import type { Draft } from '../../core/setup/draft.ts';
-import { UsageError } from '../../core/usage-error.ts';
 import { getEnvironmentFile } from '../new-host/place-backup.ts';
 
 const createFaultFor = (path: string) => (reason: string, cause?: unknown) =>
@@ -30,19 +29,18 @@ export function replaceFile(path: string, text: string, mode?: number): void {
   chmodSync(target, mode ?? before?.mode ?? 0o600);
 }
 
-export function assertNothingReplaced({ files }: Draft): void {
-  for (const [path, content] of files)
-    if ((readIfExists(path) ?? content).trim() !== content.trim())
-      throw new UsageError(
-        `${path} exists with other content, and setup replaces no key\n  help     omit the flag, or replace that file yourself`,
-      );
+/** A credential that is replaced may be the only copy, so it stays beside its successor. */
+function writeCredential(path: string, content: string): void {
+  const before = readIfExists(path);
+  if (before?.trim() === content.trim()) return;
+  if (before !== null) replacePrivateFile(`${path}.old`, before, createFaultFor(path));
+  replacePrivateFile(path, content, createFaultFor(path));
 }
 
 /** `expected` is the text of the settings from which the draft was made, or null if there were none. */
 export function writeDraft(draft: Draft, expected: string | null, variables: Variables): void {
   if (readIfExists(draft.path) !== expected) throw createFaultFor(draft.path)('has changed in the meantime');
-  assertNothingReplaced(draft);
-  for (const [path, content] of draft.files) createPrivateFile(path, content, createFaultFor(path));
+  for (const [path, content] of draft.files) writeCredential(path, content);
   const [environment, lines] = [getEnvironmentFile(draft.path), formatEnvironment(variables)];
   if (lines !== '') replaceFile(environment, `${readIfExists(environment) ?? ''}\n${lines}`.trimStart(), 0o600);
   if (draft.text !== expected) replaceFile(draft.path, draft.text);

@@ -7,6 +7,7 @@ import { plural } from '../../core/plural.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { formatStackId } from '../../core/state/stack-id.ts';
 import { formatPlace } from './diagnostic.ts';
+import { NEXT_STEPS } from './next-steps.ts';
 
 function explainSkip({ reason, related }: SkippedFile): string {
   const explanations: Record<SkippedFile['reason'], string> = {
@@ -199,8 +200,7 @@ export function formatNextCommands(folder: string, uncommitted: readonly string[
     ...(folder === '.' ? [] : [`cd ${quotePath(folder)}`]),
     ...(uncommitted.length > 0 ? [commit] : []),
     ...(needsConfig ? ['windlass nodes   # after you have edited windlass.yaml'] : []),
-    'windlass apply --source . --overlay .',
-    'windlass setup     # runs the controller as a service; use sudo for a system service',
-    'windlass protect   # proposes backups for the deployed stacks',
+    NEXT_STEPS.takeOver,
+    NEXT_STEPS.protect,
   ].join('\n  ');
 }

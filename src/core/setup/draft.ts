@@ -53,11 +53,11 @@ export class Draft {
     this.replace(path, value);
   }
 
-  /** Adds an entry to a list in which each has a name. */
-  addNamed(path: YamlEdit['path'], list: readonly { name?: string }[] | undefined, entry: { name: string }): void {
+  /** Adds an entry to a list in which each has a name, or replaces the entry of that name. */
+  putNamed(path: YamlEdit['path'], list: readonly { name?: string }[] | undefined, entry: { name: string }): void {
     const index = list?.findIndex(({ name }) => name === entry.name) ?? -1;
     if (index < 0) this.replace(path, [...(list ?? []), entry]);
-    else this.add([...path, index], entry);
+    else if (JSON.stringify(list?.[index]) !== JSON.stringify(entry)) this.replace([...path, index], entry);
   }
 
   replace(path: YamlEdit['path'], value: unknown): void {

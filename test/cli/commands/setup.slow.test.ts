@@ -51,7 +51,7 @@ afterEach(async () => {
   people.close();
 });
 
-it('sets everything up from flags, can be repeated, and replaces neither a key nor the anchor', async () => {
+it('sets everything up from flags, can be repeated, and replaces no anchor', async () => {
   server.options = { authorization: `Basic ${btoa(`x-access-token:${TOKEN}`)}` };
   let messages = 0;
   const receiver = createServer((_request, response) => response.end(String(++messages))).listen(0, '127.0.0.1');
@@ -78,9 +78,43 @@ it('sets everything up from flags, can be repeated, and replaces neither a key n
 
   expect(await setUp(...flags, approver('anna'))).toMatchObject({ code: 0, out: 'Nothing to change.\n' });
   expect((await setUp(...flags, approver('mallory'))).code).toBe(3);
-  expect((await setUp(...flags, `--notify-url-file=${save('other', server.url)}`)).code).toBe(3);
+  expect((await setUp(...flags, `--notify-url-file=${save('other', server.url)}`)).code).toBe(1);
   expect([...readAll(), read('kit.age')]).toEqual(before);
   expect(messages).toBe(2);
+  expect(people.git('config', 'windlass.signingKey')).toBe(people.file('anna.pub'));
+
+  const { archives } = readSettings();
+  const otherUrl = `${read('url')}/other`;
+  const changed = await setUp(
+    ...flags,
+    `--notify-url-file=${save('other', otherUrl)}`,
+    `--offsite=${people.file('other-store')}`,
+  );
+  expect(changed.code, changed.err).toBe(0);
+  expect(read('etc/alerts-url')).toBe(`${otherUrl}\n`);
+  expect(messages).toBe(3);
+  expect(readSettings().archives.replicas).toEqual([
+    { ...archives.replicas[0], directory: people.file('other-store') },
+  ]);
+});
+
+it('names the file of an expired token, and replaces it only with one that works', async () => {
+  const accept = (token: string): void => {
+    server.options = { authorization: `Basic ${btoa(`x-access-token:${token}`)}` };
+  };
+  accept(TOKEN);
+  expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).code).toBe(0);
+  accept('the-next-token');
+  const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
+  const { err } = await people.windlass(['plan', ...places], {
+    installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
+  });
+  expect(err).toContain(people.file('etc/git-token'));
+  expect((await setUp(`--git-token-file=${save('token', 'a-mistyped-token')}`)).err).toContain('GIT_AUTH');
+  expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
+  expect((await setUp(`--git-token-file=${save('token', 'the-next-token')}`)).code).toBe(0);
+  expect(read('etc/git-token')).toBe('the-next-token\n');
+  expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
 });
 
 it('writes nothing if an answer fails its test', async () => {

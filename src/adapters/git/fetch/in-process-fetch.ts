@@ -88,7 +88,9 @@ function toFault(source: string, error: unknown, signal: AbortSignal): Fault {
   const message = redactor.redact(getErrorMessage(error));
   const code = error instanceof Error && 'code' in error ? error.code : '';
   if (code === 'HttpError' && /\b40[13]\b/.test(message)) {
-    return new Fault('GIT_AUTH', `${source}: authentication failed (${message})`, { data: { source } });
+    return new Fault('GIT_AUTH', `${source}: authentication failed (${message})`, {
+      data: { source, refused: 'login' },
+    });
   }
   return new Fault('GIT_UNREACHABLE', `${source}: cannot fetch the source (${message})`, { data: { source } });
 }

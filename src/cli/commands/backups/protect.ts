@@ -7,6 +7,7 @@ import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { replaceFiles } from '../../replace-files.ts';
 import { quotePath } from '../../views/init.ts';
+import { NEXT_STEPS } from '../../views/next-steps.ts';
 import { formatProposal } from '../../views/protect.ts';
 
 /** Opens the whole repository that the current folder is in. `root` is the way there. */
@@ -46,18 +47,15 @@ export const protect: Command = {
       const tracked = edits.flatMap(({ path }) => (isAbsolute(path) ? [] : quotePath(relative('.', join(root, path)))));
       const hasController = (await app.system.controller()) !== null;
       const steps = [
-        ...(hasController && tracked.length < edits.length
-          ? ['systemctl reload windlass   # or restart the controller, so that it reads windlass.yaml']
-          : []),
-        ...(tracked.length > 0
-          ? [
-              `git add -f ${tracked.join(' ')}`,
-              `git commit -m "Protect the data"${checkout.originUrl === null ? '' : ' && git push'}`,
-            ]
-          : []),
+        ...(tracked.length > 0 ? [`git add -f ${tracked.join(' ')}`, 'git commit -m "Protect the data"'] : []),
         ...(hasController
-          ? ['windlass setup   # or `windlass backup STACK`, to have the first backups now']
-          : ['windlass apply   # the schedules need a running controller']),
+          ? [
+              NEXT_STEPS.backUp,
+              '# or, if `setup` did not start the controller: push, restart it, and run `windlass backup STACK`',
+            ]
+          : [
+              `${checkout.originUrl === null ? '' : 'git push && '}windlass apply   # the schedules need a running controller`,
+            ]),
       ];
       io.log([`Wrote ${plural(edits.length, 'file')}. Next:`, ...steps].join('\n  '));
     } else io.log(edits.length > 0 ? 'Nothing was written.' : 'Nothing to change.');

@@ -20,7 +20,9 @@ export class Answers {
   readonly #used = new Set<string>();
   /** A flag may name a pipe, which can be read only once. */
   readonly #files = new Map<string, string>();
-  #hasAsked = false;
+  /** Whether another attempt could get other answers. */
+  #mayRetry = false;
+  #isRetry = false;
 
   constructor(context: CommandContext, host: SetupHost) {
     this.#context = context;
@@ -30,13 +32,13 @@ export class Answers {
 
   /** Repeats the questions of `attempt` until its typed answers pass. */
   async untilValid<T>(attempt: () => Promise<T>): Promise<T> {
-    for (;;) {
-      this.#hasAsked = false;
+    for (this.#isRetry = false; ; this.#isRetry = true) {
+      this.#mayRetry = false;
       try {
         return await attempt();
       } catch (error) {
         const isExpected = error instanceof Fault || error instanceof UsageError || 'diagnostics' in Object(error);
-        if (!this.#hasAsked || !isExpected || this.#context.stop.aborted) throw error;
+        if (!this.#mayRetry || !isExpected || this.#context.stop.aborted) throw error;
         reportError(this.#context.io, error);
       }
     }
@@ -49,8 +51,28 @@ export class Answers {
     return values;
   }
 
+  /** Unlike `flag`, this does not count the flags as used. */
+  hasAny(flags: readonly string[]): boolean {
+    return flags.some((flag) => this.#context.flags[flag] !== undefined);
+  }
+
   flag(flag: string): string | undefined {
     return this.list(flag)[0];
+  }
+
+  /**
+   * Whether to try the usual answer to a question without asking. If its test fails, the next attempt asks, so a person
+   * gets only the questions that their installation needs.
+   */
+  assumes(flag: string): boolean {
+    if (this.flag(flag) !== undefined || this.#isRetry) return false;
+    this.#mayRetry ||= this.canAsk;
+    return true;
+  }
+
+  /** Like `text`, but asks only once `usual` has failed. */
+  async usualText(flag: string, message: string, usual: string): Promise<string> {
+    return this.assumes(flag) ? usual : await this.text(flag, message, usual);
   }
 
   /** Without a fallback, an answer is required. */
@@ -74,7 +96,7 @@ export class Answers {
       this.flag(flag) === undefined
         ? await this.#prompt((common) => prompts.password({ ...common, message }))
         : await this.file(flag, message);
-    this.#host.hide(answer);
+    if (answer !== NONE) this.#host.hide(answer);
     return answer || (fallback ?? refuseMissing(flag, message));
   }
 
@@ -109,7 +131,7 @@ export class Answers {
   /** Returns the empty string if nobody can be asked. */
   async #prompt(show: (common: prompts.CommonOptions) => Promise<string | symbol | undefined>): Promise<string> {
     if (!this.canAsk) return '';
-    this.#hasAsked = true;
+    this.#mayRetry = true;
     const answer = await show({ ...this.#context.io.terminal, signal: this.#context.stop });
     if (typeof answer === 'symbol') throw new DeclinedError();
     return answer ?? '';

@@ -1,19 +1,25 @@
 // Asks for the dashboard's address and a receiver of alerts.
 import { randomBytes } from 'node:crypto';
-import { RECEIVER_KINDS } from '../../../core/notify/receiver-settings.ts';
+import { RECEIVER_KINDS, type ReceiverKind } from '../../../core/notify/receiver-settings.ts';
+import type { Controller } from '../../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { NONE } from './answers.ts';
-import type { Interview } from './interview.ts';
+import { type Answers, NONE } from './answers.ts';
+import { decline, wasDeclined } from './declined.ts';
+import { hasChanged, type Interview } from './interview.ts';
+
+type Receiver = NonNullable<Controller['notify']>[number];
 
 const ADDRESS = '127.0.0.1:8470';
 const RECEIVER = 'alerts';
+const RECEIVER_FLAGS = ['url', 'url-file', 'token-file', 'to', 'from', 'user'].map((name) => `notify-${name}`);
+const KIND_QUESTION = 'What kind of receiver is that?';
 const GENERATED = { tokenFile: 'api-token', webhookSecretFile: 'webhook-secret' } as const;
 
 export async function askDashboard({ host, answers, draft, pass }: Interview): Promise<void> {
   const { api = {} } = draft.config;
   if (api.listen !== undefined && (answers.flag('dashboard') ?? api.listen) === api.listen) return;
   const isFirstRun = host.found.text === undefined || host.found.movedFrom !== null;
-  const listen = await answers.text('dashboard', 'Address of the dashboard, or none', isFirstRun ? ADDRESS : NONE);
+  const listen = await answers.usualText('dashboard', 'Address of the dashboard, or none', isFirstRun ? ADDRESS : NONE);
   if (listen === NONE) {
     if (api.listen !== undefined) throw new UsageError(`to turn the dashboard off, remove \`api\` from ${draft.path}`);
     return;
@@ -32,40 +38,85 @@ export async function askDashboard({ host, answers, draft, pass }: Interview): P
 
 export async function askReceiver(interview: Interview): Promise<void> {
   const { host, answers, draft } = interview;
-  const { text, config } = draft;
-  if (config.notify?.length && !answers.flag('notify')) return;
-  const kind = await answers.choice('notify', 'Where should alerts go?', RECEIVER_KINDS);
-  if (kind === NONE) return;
+  const before = draft.copy();
+  const { notify } = draft.config;
+  const isNamed = answers.hasAny(['notify', ...RECEIVER_FLAGS]);
+  if (!isNamed && (notify?.length || (await wasDeclined(interview, 'notify')))) return;
+  const named = answers.flag('notify') && (await answers.choice('notify', KIND_QUESTION, RECEIVER_KINDS));
+  if (named === NONE) return await decline(interview, 'notify');
+  const present = notify?.find(({ name }) => name === RECEIVER);
+  const presentUrl = present?.url ?? (present?.urlFile && (await host.readFile(present.urlFile))?.trim());
+  const url = await askUrl(answers, named, !named || named === present?.kind ? presentUrl : undefined);
+  if (url === NONE) return await decline(interview, 'notify');
+  // The token or password of a receiver is never sent to another address.
+  const known = url === presentUrl ? present : undefined;
+  const kind =
+    named || known?.kind || guessKind(url) || (await answers.choice('notify', KIND_QUESTION, RECEIVER_KINDS));
+  if (kind === NONE) throw new UsageError('cannot tell what kind of receiver has that URL\n  help     pass --notify');
+  const kept = known?.kind === kind ? known : undefined;
+  const { levels, stacks } = present ?? {};
   const receiver = {
-    name: RECEIVER,
-    kind,
-    ...(await (kind === 'email' ? askMail(interview) : askHttp(interview, kind))),
+    ...(kept ?? { name: RECEIVER, kind, ...(levels && { levels }), ...(stacks && { stacks }) }),
+    ...(await (kind === 'email' ? askMail(interview, url, kept) : askHttp(interview, url, kind, kept))),
   };
-  draft.addNamed(['notify'], config.notify, receiver);
-  if (draft.text === text) return;
+  draft.putNamed(['notify'], notify, receiver);
+  if (!(await hasChanged(interview, before))) return;
   await host.testReceiver(draft, RECEIVER);
   interview.pass('alerts', 'a test message was delivered');
 }
 
+/** `known` is the URL of a receiver that is being changed. The URL is typed unseen, because it is usually a secret. */
+async function askUrl(answers: Answers, kind: string | undefined, known: string | undefined): Promise<string> {
+  const given = answers.flag('notify-url');
+  if (given !== undefined) return given.trim();
+  if (known && answers.hasAny(RECEIVER_FLAGS) && answers.flag('notify-url-file') === undefined) return known;
+  if (kind === 'email')
+    return await answers.text('notify-url', 'Mail server, as smtp://HOST:PORT or smtps://HOST', known);
+  const message = kind
+    ? `URL of the ${kind === 'ntfy' ? 'topic' : 'receiver'}`
+    : 'Where should alerts go? The URL of an ntfy topic, a webhook or a mail server (smtp://HOST:PORT), or nothing';
+  return (await answers.secret('notify-url-file', message, kind ? known : NONE)).trim();
+}
+
+function guessKind(url: string): ReceiverKind | undefined {
+  const { protocol = '', hostname = '' } = URL.parse(url) ?? {};
+  if (/^smtps?:$/.test(protocol)) return 'email';
+  if (!/^https?:$/.test(protocol))
+    throw new UsageError("the receiver's URL must start with https://, http:// or smtp://");
+  if (hostname === 'hooks.slack.com') return 'slack';
+  if (/(?:^|\.)discord(?:app)?\.com$/.test(hostname)) return 'discord';
+  return /^ntfy(?:\.|$)/.test(hostname) ? 'ntfy' : undefined;
+}
+
 /** The URL goes into a file, because it is usually all that a sender needs. */
-async function askHttp({ answers, draft }: Interview, kind: string): Promise<object> {
-  const message = kind === 'ntfy' ? 'URL of the topic' : 'URL to post to';
-  const url = answers.flag('notify-url') ?? (await answers.secret('notify-url-file', message));
-  if (!/^https?:\/\/\S+$/.test(url.trim()))
-    throw new UsageError("the receiver's URL must start with http:// or https://");
+async function askHttp({ answers, draft }: Interview, url: string, kind: string, kept?: Receiver): Promise<object> {
+  if (!/^https?:\/\/\S+$/.test(url)) throw new UsageError("the receiver's URL must start with http:// or https://");
   const token =
-    kind === 'ntfy' && (await answers.secret('notify-token-file', 'Access token, if the topic needs one', ''));
+    kind === 'ntfy' &&
+    !answers.assumes('notify-token-file') &&
+    (await answers.secret('notify-token-file', 'Access token, if the topic needs one', ''));
   return {
-    urlFile: draft.addFile('alerts-url', url),
+    ...(!kept && { urlFile: draft.addFile('alerts-url', url) }),
     ...(token && { tokenFile: draft.addFile('alerts-token', token) }),
   };
 }
 
-async function askMail({ answers, draft }: Interview): Promise<object> {
-  const url = await answers.text('notify-url', 'Mail server, as smtp://HOST:PORT or smtps://HOST');
-  const to = await answers.text('notify-to', "Recipient's address");
-  const from = await answers.text('notify-from', "Sender's address", to);
-  const username = await answers.text('notify-user', 'User name, if the server needs one', '');
-  const password = username && (await answers.secret('notify-token-file', 'Password for the mail server'));
-  return { url, from, to: [to], ...(username && { username, passwordFile: draft.addFile('alerts-token', password) }) };
+async function askMail({ answers, draft }: Interview, url: string, kept?: Receiver): Promise<object> {
+  if (URL.parse(url)?.password) throw new UsageError("the mail server's URL must not contain the password");
+  const to =
+    kept?.to && answers.assumes('notify-to') ? kept.to : [await answers.text('notify-to', "Recipient's address")];
+  const from = await answers.usualText('notify-from', "Sender's address", kept?.from ?? to[0] ?? '');
+  const question = 'User name, if the server needs one';
+  const username = await (kept
+    ? answers.usualText('notify-user', question, kept.username ?? '')
+    : answers.text('notify-user', question, ''));
+  const keepsPassword = username === kept?.username && answers.assumes('notify-token-file');
+  const password =
+    username && !keepsPassword && (await answers.secret('notify-token-file', 'Password for the mail server'));
+  return {
+    ...(!kept && { url }),
+    from,
+    to,
+    ...(password && { username, passwordFile: draft.addFile('alerts-token', password) }),
+  };
 }

@@ -6,7 +6,8 @@ import type { ArchiveStoreConfig } from '../../../core/archive/store-config.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { readRecipients } from '../../recipients.ts';
 import { NONE } from './answers.ts';
-import { addKnownHosts, type Interview } from './interview.ts';
+import { decline, wasDeclined } from './declined.ts';
+import { addKnownHosts, hasChanged, type Interview } from './interview.ts';
 
 const REPLICA = 'offsite';
 const CREDENTIALS = 'offsite-credentials-file';
@@ -21,28 +22,53 @@ export interface KitAnswer {
 
 export async function askOffsite(interview: Interview): Promise<void> {
   const { host, answers, draft } = interview;
-  const { text, config } = draft;
-  const { replicas, kind = 'dir' } = config.archives ?? {};
-  if ((replicas?.length || kind !== 'dir') && !answers.flag('offsite')) return;
-  const address = await answers.text('offsite', `Off-site store: ${FORMS}`, NONE);
-  if (address === NONE) return;
-  const replica = { name: REPLICA, ...(await askStore(interview, address)) };
+  const before = draft.copy();
+  const { replicas, kind = 'dir' } = draft.config.archives ?? {};
+  const present = replicas?.find(({ name }) => name === REPLICA);
+  const presentAddress = present && formatAddress(present);
+  const isNamed = answers.hasAny(['offsite', CREDENTIALS, 'offsite-region']);
+  if (!isNamed && (replicas?.length || kind !== 'dir' || (await wasDeclined(interview, 'offsite')))) return;
+  const address =
+    answers.flag('offsite') ?? presentAddress ?? (await answers.text('offsite', `Off-site store: ${FORMS}`, NONE));
+  if (address === NONE) return await decline(interview, 'offsite');
+  const store = await askStore(interview, address, address === presentAddress ? present : undefined);
+  const isSameStore = formatAddress(store) === presentAddress;
   // A replica that exists keeps its own retention and limit, also if it has none.
-  const { keep: _keep, uploadLimit: _limit, ...existing } = replicas?.find(({ name }) => name === REPLICA) ?? {};
-  const added = { ...replica, keep: REPLICA_KEEP };
-  if (JSON.stringify(existing) !== JSON.stringify(replica)) draft.addNamed(['archives', 'replicas'], replicas, added);
-  if (draft.text === text) return;
+  const { keep, uploadLimit } = present ?? { keep: REPLICA_KEEP, uploadLimit: undefined };
+  const replica = isSameStore
+    ? { ...present, ...store, ...(store.kind !== 'dir' && { encrypt: present?.encrypt }), name: REPLICA }
+    : { name: REPLICA, ...store, keep, uploadLimit };
+  // The round trip drops the settings that are absent.
+  draft.putNamed(['archives', 'replicas'], replicas, JSON.parse(JSON.stringify(replica)) as { name: string });
+  if (!(await hasChanged(interview, before))) return;
   await host.testReplica(draft, REPLICA);
   interview.pass('off-site', `${address} can be written`);
+  if (present && !isSameStore)
+    interview.warn(`the copies in ${presentAddress} stay there, and are no longer used or pruned`);
 }
 
-async function askStore(interview: Interview, address: string): Promise<ArchiveStoreConfig> {
+/** The inverse of `askStore`. */
+function formatAddress({ kind, directory = '', url, bucket, prefix }: ArchiveStoreConfig): string {
+  if (kind === 's3') return [url ?? 's3:/', bucket, prefix].filter(Boolean).join('/');
+  return url ?? directory;
+}
+
+/** `known` is the store that the settings have at this address. */
+async function askStore(
+  interview: Interview,
+  address: string,
+  known?: ArchiveStoreConfig,
+): Promise<ArchiveStoreConfig> {
   const { answers, draft } = interview;
   if (/^[/.~]/.test(address)) return { kind: 'dir', directory: answers.resolve(address) };
   const url = URL.parse(address);
+  // Naming the store again is how a person replaces its key at the prompt.
+  const keepsKey =
+    known !== undefined && !answers.hasAny([CREDENTIALS]) && (!answers.canAsk || !answers.hasAny(['offsite']));
+  if (keepsKey && !answers.hasAny(['offsite-region'])) return known;
   if (url?.protocol === 'sftp:') {
     const key = await answers.file(CREDENTIALS, 'File with the SSH key for the store, without a passphrase');
-    const knownHostsFile = await addKnownHosts(interview, 'offsite-known-hosts');
+    const knownHostsFile = await addKnownHosts(interview, 'offsite-known-hosts', known !== undefined);
     return { kind: 'sftp', url: address, sshKeyFile: draft.addFile('offsite-key', key), knownHostsFile, encrypt: true };
   }
   const isAws = url?.protocol === 's3:';
@@ -50,9 +76,10 @@ async function askStore(interview: Interview, address: string): Promise<ArchiveS
   // The address is not quoted, because it may contain a password.
   if (!url || !/^(?:s3|https?):\/\/[^@?#]+$/.test(address) || !bucket)
     throw new UsageError(`--offsite takes ${FORMS}, without a password`);
-  const region = await (isAws
+  const region = await (isAws && !known?.region
     ? answers.text('offsite-region', 'Region of the bucket')
-    : answers.text('offsite-region', 'Region, if the server needs one', ''));
+    : answers.usualText('offsite-region', 'Region, if the server needs one', known?.region ?? ''));
+  if (keepsKey) return { ...known, region };
   const credentials = answers.flag(CREDENTIALS)
     ? await answers.file(CREDENTIALS, 'File with the access key')
     : `AWS_ACCESS_KEY_ID=${await answers.text(CREDENTIALS, 'Access key ID')}\nAWS_SECRET_ACCESS_KEY=${await answers.secret(CREDENTIALS, 'Secret access key')}`;
@@ -68,32 +95,45 @@ async function askStore(interview: Interview, address: string): Promise<ArchiveS
 }
 
 /** Returns null if no kit is to be written. */
-export async function askKit(
-  { host, answers, env, warn }: Interview,
-  isCurrent: boolean,
-  isDryRun: boolean,
-): Promise<KitAnswer | null> {
+export async function askKit(interview: Interview, isCurrent: boolean, isDryRun: boolean): Promise<KitAnswer | null> {
+  const { host, answers, env, warn } = interview;
   const { kitPath } = host.found;
-  const named =
-    answers.flag('kit') ??
-    kitPath ??
-    (await answers.text('kit', 'File for the recovery kit, or none', join(homedir(), 'windlass-kit.age')));
-  if (named === NONE) return null;
+  if (kitPath === null && !answers.hasAny(['passphrase-file', 'recipient']) && (await wasDeclined(interview, 'kit')))
+    return null;
+  const named = await answers.usualText(
+    'kit',
+    'File for the recovery kit, or none',
+    kitPath ?? join(homedir(), 'windlass-kit.age'),
+  );
+  if (named === NONE) {
+    if (kitPath === null) await decline(interview, 'kit');
+    return null;
+  }
   const path = answers.resolve(named);
-  const recipients = readRecipients({ recipient: answers.list('recipient') });
-  const hasFile = recipients.length === 0 && answers.flag('passphrase-file') !== undefined;
+  const given = readRecipients({ recipient: answers.list('recipient') });
+  const hasFile = given.length === 0 && answers.flag('passphrase-file') !== undefined;
   if (isCurrent && path === kitPath) {
-    if (hasFile || recipients.length > 0)
+    if (hasFile || given.length > 0)
       warn(
         'the kit is up to date and keeps its earlier passphrase or key; to change that, run `windlass recovery-kit FILE`',
       );
     return null;
   }
+  const fromShell = hasFile ? undefined : env['WINDLASS_KIT_PASSPHRASE'];
+  const recipients = given.length > 0 || hasFile || fromShell ? given : host.found.kitRecipients;
   await host.testKit(path, recipients);
   if (recipients.length > 0 || isDryRun) return { path, recipients, passphrase: '' };
-  const given = hasFile ? undefined : env['WINDLASS_KIT_PASSPHRASE'];
-  const passphrase = given || (await answers.secret('passphrase-file', 'Passphrase for the recovery kit'));
-  if (!given && passphrase !== (await answers.secret('passphrase-file', 'Repeat it')))
+  if (fromShell) return { path, recipients, passphrase: fromShell };
+  // A kit that cannot be renewed must not keep a script from replacing an expired token.
+  if (!hasFile && !answers.canAsk && path === kitPath && answers.flag('kit') === undefined) {
+    warn('the recovery kit is not renewed without its passphrase; pass --passphrase-file');
+    return null;
+  }
+  const passphrase = await answers.secret('passphrase-file', 'Passphrase for the recovery kit');
+  // A passphrase that opens the last kit has no typing error.
+  const isChecked = hasFile || (await host.opensKit(passphrase));
+  const again = kitPath === null ? 'Repeat it' : 'Repeat it, because no earlier kit here confirms it';
+  if (!isChecked && passphrase !== (await answers.secret('passphrase-file', again)))
     throw new UsageError('the passphrases differ');
   return { path, recipients, passphrase };
 }

@@ -1,6 +1,7 @@
 // Takes the repository, the overlay and the state from where `windlass setup` runs, and asks for git's credentials.
 import { resolve } from 'node:path';
 import type { CheckoutPosition } from '../../../app/setup/setup-host.ts';
+import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { NONE } from './answers.ts';
@@ -56,14 +57,25 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   const branch = head?.branch && [deployed, `refs/heads/${deployed}`].includes(head.branch) ? head.branch : null;
   if (branch) await requireCommittedFleet(interview, head?.commit ?? null);
   if (source.kind === 'http') await addLogin(interview, isNew ? source.login : undefined);
-  if (source.kind === 'ssh') await addSshAccess(interview, declared === undefined);
+  const hasNewKey = source.kind === 'ssh' && (declared === undefined || answers.flag('git-key-file') !== undefined);
+  if (hasNewKey) await addSshKey(interview);
+  // Beside --offsite, the host keys may be those of the store alone.
+  const hasNewHostKey = answers.hasAny(['known-hosts-file']) && !answers.hasAny(['offsite']);
+  if (source.kind === 'ssh' && (hasNewKey || hasNewHostKey)) await addHostKey(interview);
   const test = () => host.testSource(draft, branch && (head?.commit ?? null));
   const compared = await test().catch(async (error: unknown) => {
-    const needsToken = source.kind === 'http' && draft.config.sources?.[0]?.passwordFile === undefined;
-    if (!needsToken || !(error instanceof Fault && error.code === 'GIT_AUTH')) throw error;
-    await addToken(interview);
-    const username = await answers.text('git-user', 'Its user name, if the server needs one', '');
-    if (username) draft.replace(['sources', 0, 'username'], username);
+    if (!(error instanceof Fault && error.code === 'GIT_AUTH')) throw error;
+    const { passwordFile, username: knownName = '' } = draft.config.sources?.[0] ?? {};
+    const hasCredential = source.kind === 'ssh' || passwordFile !== undefined;
+    const isGiven = hasNewKey || (source.kind === 'http' && answers.flag('git-token-file') !== undefined);
+    if (isGiven || !['http', 'ssh'].includes(source.kind) || (hasCredential && !answers.canAsk)) throw error;
+    if (hasCredential) interview.warn(oneLine(error.message));
+    if (source.kind === 'http') {
+      await addToken(interview);
+      const username = await answers.usualText('git-user', 'Its user name, if the server needs one', knownName);
+      if (username) draft.replace(['sources', 0, 'username'], username);
+    } else if (error.data['refused'] === 'host key') await addHostKey(interview, false);
+    else await addSshKey(interview);
     return await test();
   });
   if (compared.position === 'diverged')
@@ -85,7 +97,7 @@ async function requireCommittedFleet({ clone, host }: Interview, commit: string 
 
 async function addToken({ answers, draft }: Interview, given?: string): Promise<void> {
   const token = given ?? (await answers.secret('git-token-file', 'Token that may read the repository'));
-  draft.add(['sources', 0, 'passwordFile'], draft.addFile('git-token', token));
+  draft.replace(['sources', 0, 'passwordFile'], draft.addFile('git-token', token));
 }
 
 /** The login in a remote's URL moves to a file. */
@@ -93,20 +105,23 @@ async function addLogin(interview: Interview, { username = '', password = '' } =
   const { answers, draft } = interview;
   const isTokenName = ['', 'x-oauth-basic'].includes(password) && username.length >= MIN_TOKEN_LENGTH;
   const name = answers.flag('git-user') ?? (isTokenName ? '' : username);
-  if (name) draft.add(['sources', 0, 'username'], name);
+  if (name) draft.replace(['sources', 0, 'username'], name);
   if (answers.flag('git-token-file')) await addToken(interview);
   else if (isTokenName || password) await addToken(interview, isTokenName ? username : password);
 }
 
 /** The service has no agent, and a recovery kit holds only a key that the settings name. */
-async function addSshAccess(interview: Interview, isNew: boolean): Promise<void> {
-  const { answers, draft } = interview;
-  if (!isNew && !answers.flag('git-key-file')) return;
+async function addSshKey({ answers, draft }: Interview): Promise<void> {
   const key = await answers.file(
     'git-key-file',
     'File with an SSH key that may read the repository, without a passphrase',
   );
-  draft.add(['sources', 0, 'sshKeyFile'], draft.addFile('git-key', key));
-  if (draft.config.sources?.[0]?.knownHostsFile === undefined || answers.flag('known-hosts-file'))
-    draft.add(['sources', 0, 'knownHostsFile'], await addKnownHosts(interview, 'git-known-hosts'));
+  draft.replace(['sources', 0, 'sshKeyFile'], draft.addFile('git-key', key));
+}
+
+/** Without `keepsKnown`, the host keys that the settings name are replaced with those that the user has now. */
+async function addHostKey(interview: Interview, keepsKnown = true): Promise<void> {
+  const { answers, draft } = interview;
+  if (keepsKnown && draft.config.sources?.[0]?.knownHostsFile && !answers.flag('known-hosts-file')) return;
+  draft.replace(['sources', 0, 'knownHostsFile'], await addKnownHosts(interview, 'git-known-hosts', keepsKnown));
 }

@@ -18,10 +18,32 @@ export interface Interview {
   warn(message: string): void;
 }
 
-/** Copies the host keys that the user has already verified, unless an earlier run has. Returns the copy's path. */
-export async function addKnownHosts({ answers, draft, host }: Interview, name: string): Promise<string> {
-  const isNamed = answers.flag('known-hosts-file') !== undefined;
-  if (!isNamed && (await host.readFile(draft.locate(name))) !== null) return draft.locate(name);
-  const message = "File with the server's SSH host key";
-  return draft.addFile(name, await answers.file('known-hosts-file', message, '~/.ssh/known_hosts'));
+const KNOWN_HOSTS = '~/.ssh/known_hosts';
+
+/**
+ * Copies the host keys that the user has already verified, and returns the copy's path. With `keepsCopy`, which is for
+ * a server that has not changed, the copy of an earlier run stays.
+ */
+export async function addKnownHosts(
+  { answers, draft, host }: Interview,
+  name: string,
+  keepsCopy = true,
+): Promise<string> {
+  if (answers.assumes('known-hosts-file')) {
+    if (keepsCopy && (await host.readFile(draft.locate(name))) !== null) return draft.locate(name);
+    if ((await host.readFile(answers.resolve(KNOWN_HOSTS)))?.trim())
+      return draft.addFile(name, await answers.read(KNOWN_HOSTS));
+    if ((await host.readFile(draft.locate(name))) !== null) return draft.locate(name);
+  }
+  return draft.addFile(
+    name,
+    await answers.file('known-hosts-file', "File with the server's SSH host key", KNOWN_HOSTS),
+  );
+}
+
+/** Whether a question has changed a setting or a credential, which then needs its test. `before` is its first draft. */
+export async function hasChanged({ draft, host }: Interview, before: Draft): Promise<boolean> {
+  for (const [path, content] of draft.files)
+    if (!before.files.has(path) && (await host.readFile(path))?.trim() !== content.trim()) return true;
+  return draft.text !== before.text;
 }

@@ -9,6 +9,7 @@ import { ENVIRONMENT_FILE } from '../../../core/self-backup/variables.ts';
 import { type ApproverKey, isPolicyOf, readCommittedAnchor } from './ask-approver.ts';
 import type { KitAnswer } from './ask-recovery.ts';
 import type { Branch } from './ask-source.ts';
+import { DECLINED_FILE } from './declined.ts';
 import type { Interview } from './interview.ts';
 
 const MAX_COMMITS_SHOWN = 10;
@@ -21,6 +22,7 @@ export interface Step {
 export interface SetupPlan extends Interview {
   readonly branch: Branch | null;
   readonly keys: readonly ApproverKey[];
+  readonly signingKey: string | undefined;
   readonly kit: KitAnswer | null;
   readonly service: ServicePlan | null;
   readonly controller: ControllerCondition;
@@ -37,7 +39,11 @@ export async function describeFiles({ host, draft }: Interview, variables: Varia
   const lines = movedFrom === null ? [] : [`move ${movedFrom} to ${draft.path}, and leave a copy that ends in .moved`];
   if (draft.text !== text)
     lines.push(`${text === undefined ? 'create' : 'change'} ${draft.path}`, ...listAddedLines(text ?? '', draft.text));
-  for (const path of draft.files.keys()) if ((await host.readFile(path)) === null) lines.push(`create ${path}`);
+  for (const [path, content] of draft.files) {
+    const before = await host.readFile(path);
+    if (path === draft.locate(DECLINED_FILE) || before?.trim() === content.trim()) continue;
+    lines.push(before === null ? `create ${path}` : `replace ${path}, and leave a copy that ends in .old`);
+  }
   const names = Object.keys(variables).join(', ');
   if (names !== '') lines.push(`copy ${names} from this shell to ${draft.locate(ENVIRONMENT_FILE)}`);
   return lines;

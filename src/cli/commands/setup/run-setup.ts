@@ -7,6 +7,7 @@ import type { CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { tryOpenCloneService } from '../../signing.ts';
+import { NEXT_STEPS } from '../../views/next-steps.ts';
 import { Answers } from './answers.ts';
 import { askApprover } from './ask-approver.ts';
 import { askDashboard, askReceiver } from './ask-monitoring.ts';
@@ -39,14 +40,15 @@ export async function runSetup(context: CommandContext, questions: readonly stri
     if (flags['dry-run']) return EXIT.done;
     if (lines.length > 0) await requireConfirmation(context, 'Make these changes?');
     await host.write(plan.draft, variables);
+    if (clone && plan.signingKey && !(await host.recordSigningKey(plan.signingKey)))
+      warn('cannot record the signing key in the checkout; to sign requests here, set `user.signingkey` in git');
     for (const step of steps) {
       stop.throwIfAborted();
       await step.run();
     }
     const failures = await takeFirstBackups(context, plan, backups);
-    if (plan.service) await plan.runCommand(['doctor']);
-    io.log(describeResult(plan).join('\n'));
-    if (failures.length === 0) return EXIT.done;
+    const isSound = await reportResult(io, plan);
+    if (failures.length === 0) return isSound ? EXIT.done : EXIT.failed;
     io.log(['The first backups are not complete. Fix the errors above, then run:', ...failures].join('\n  '));
     return EXIT.failed;
   } finally {
@@ -77,7 +79,7 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   await ask(addPlaces);
   const branch = await ask(askSource);
   for (const question of [askDashboard, askReceiver, askOffsite]) await ask(question);
-  const keys = await ask((attempt) => askApprover(attempt, branch));
+  const { keys, signingKey } = await ask((attempt) => askApprover(attempt, branch));
   // A stray DOCKER_HOST in a later shell must not redirect a service that works.
   const variables = controller.isRunning || service?.isEnabled ? {} : host.listNewVariables(interview.draft);
   const files = await describeFiles(interview, variables);
@@ -90,6 +92,7 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
     ...interview,
     branch,
     keys,
+    signingKey,
     kit,
     service,
     controller,
@@ -104,18 +107,24 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   return { plan, files, variables };
 }
 
-function describeResult({ draft: { config, path }, service, controller }: SetupPlan): readonly string[] {
+/** Ends with what needs attention, and then with the next step. Returns false if a check has failed. */
+async function reportResult(io: CommandContext['io'], plan: SetupPlan): Promise<boolean> {
+  const { draft, service, controller } = plan;
+  const { config, path } = draft;
   const { listen = '', tokenFile, tls } = config.api ?? {};
   const address = parseListenAddress(listen);
   const url = address && 'port' in address && `http${tls ? 's' : ''}://${formatListenAddress(address)}`;
-  return [
+  const lines = [
     '',
-    ...(url ? [`The dashboard is at ${url}${tokenFile ? `, and its token is in ${tokenFile}` : ''}.`] : []),
-    ...(config.notify?.length ? [] : ['Nobody gets alerts; to change that, run this again with --notify.']),
-    ...(config.trust?.anchor ? [] : ['Nobody can approve a restore; run this again with --approver or --policy.']),
-    ...(controller.isRunning ? [] : ['To back up the stacks, run `windlass protect` in the checkout.']),
     service
       ? 'The controller is running as a service.'
       : `The settings are ready. Start or restart the controller with: windlass run --config ${path}`,
+    ...(url ? [`The dashboard is at ${url}${tokenFile ? `, and its token is in ${tokenFile}` : ''}.`] : []),
+    ...(config.notify?.length ? [] : ['Nobody gets alerts; to change that, run this again with --notify KIND.']),
+    ...(config.trust?.anchor ? [] : ['Nobody can approve a restore; run this again with --approver or --policy.']),
   ];
+  io.log(lines.join('\n'));
+  const isSound = service === null || (await plan.tryCommand(['doctor', '--problems'])) === EXIT.done;
+  if (isSound && !controller.isRunning) io.log(`Next:\n  ${NEXT_STEPS.protect}`);
+  return isSound;
 }

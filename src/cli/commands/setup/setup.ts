@@ -10,7 +10,10 @@ const QUESTIONS: Readonly<Record<string, Flag>> = {
   'git-key-file': answer('FILE', 'the private key for an SSH remote'),
   'known-hosts-file': answer('FILE', 'the host keys for git and SFTP; default: ~/.ssh/known_hosts'),
   dashboard: answer('HOST:PORT', 'where the dashboard listens, or none; default: 127.0.0.1:8470'),
-  notify: answer('KIND', 'where alerts go: webhook, slack, discord, ntfy, apprise, email or none'),
+  notify: answer(
+    'KIND',
+    'where alerts go: webhook, slack, discord, ntfy, apprise, email or none; default: as the URL suggests',
+  ),
   'notify-url-file': answer('FILE', "the receiver's URL"),
   'notify-url': answer('URL', 'the mail server, or a URL that is no secret'),
   'notify-token-file': answer('FILE', "ntfy's token, or the mail server's password"),
@@ -40,7 +43,7 @@ export const command: Command = {
   path: ['setup'],
   summary: 'turn this checkout into a running service',
   details:
-    'Asks for what no flag answers, tests each answer and shows its changes. Then it writes windlass.yaml, commits the first policy, pushes the branch, takes the stacks over, writes the recovery kit, starts the systemd service and takes the first scheduled backups. Run it again to add what you left out, or after a change of the settings. It never replaces a key or a trust anchor.',
+    'Asks for what no flag answers, tests each answer and shows its changes. Then it writes windlass.yaml, commits the first policy, pushes the branch, takes the stacks over, writes the recovery kit, starts the systemd service and takes the first scheduled backups. Run it again after a change of the settings, or with a flag to add or change an answer, such as an expired token. It never replaces a trust anchor.',
   usage: '',
   example: 'windlass setup --approver anna=anna.pub',
   arity: [0, 0],

@@ -11,16 +11,19 @@ export const command: Command = {
     'Checks the state directory, settings, Docker engine, Compose, source, clock, vault, trust, archive stores, recovery kit, locks and controller.',
   usage: '',
   example: 'windlass doctor',
+  flags: { problems: { type: 'boolean', help: 'show only the warnings and failures' } },
   arity: [0, 0],
-  async run({ io, json, open, call }) {
-    const checks = await open('state').then(
+  async run({ io, json, flags, open, call }) {
+    const all = await open('state').then(
       async ({ app, checkServer }) => [
         ...(await app.system.doctor(call)),
         ...((await checkServer?.().catch(toFailedStart)) ?? []),
       ],
       toFailedStart,
     );
+    const checks = all.filter(({ ok, warning }) => !flags['problems'] || !ok || warning);
     if (json) io.json(checks);
+    else if (checks.length === 0) io.print('Nothing needs attention.');
     else
       for (const result of checks) {
         const passed = result.warning ? io.paint('yellow', 'WARN') : io.paint('green', 'ok  ');
