@@ -1,25 +1,36 @@
-// Follows the guide "Run the controller" on a host that boots systemd, and then uses that installation. The tests build
-// on each other. The git server, the SFTP store and the receiver are on the host's loopback.
+// Follows the README and the guide "Run the controller" on a host that boots systemd, and then uses that installation.
+// The tests build on each other. The git server, the SFTP store and the receiver are on the host's loopback.
+import { readFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ShellOptions, type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
 import { type CommandStep, findDifference, readSteps } from '../integration/guides/steps.ts';
+import {
+  ANNA,
+  BUSYBOX,
+  callGitea,
+  changeWiki,
+  loadImages,
+  PROJECT_FILES,
+  readWikiPage,
+  startProjects,
+} from './home-server.ts';
 
-const IMAGE = '127.0.0.1:5000/blog:1';
 const PASSPHRASE = 'seven blue anchors';
 const SETTINGS = '/etc/windlass/windlass.yaml';
-const ANNA = { user: 'anna', cwd: '/srv/fleet' };
+const RECIPE = 'Two eggs and a crème brûlée.';
+/** What each question leaves on the screen once it is answered. */
+const ANSWERED = /◇|\[y\/N\]/g;
 const PATIENTLY = { timeout: 180_000, interval: 1_000 };
 
-const COMPOSE = `services:
-  app:
-    image: ${IMAGE}
-    command: sleep 1d
+const NOTES = `services:
+  web:
+    image: ${BUSYBOX}
+    command: httpd -f -h /data
     init: true
-    restart: unless-stopped
-    network_mode: none
-    volumes: ["./data:/data", "/srv/uploads:/uploads"]
+    ports: ["127.0.0.1:8081:80"]
+    volumes: ["./data:/data"]
 `;
 
 const RECEIVER = `require('node:http').createServer((request, response) =>
@@ -31,15 +42,26 @@ let host: SystemdHost;
 
 const readGuide = (...sections: string[]): CommandStep[] =>
   sections.flatMap((name) => readSteps(`guides/run-the-controller.md#${name}`)).filter((step) => 'command' in step);
+const listCopies = (): Promise<string> => host.run('windlass backups list --store offsite -o json');
 const readMainPid = (): Promise<string> => host.run('systemctl show --value --property MainPID windlass');
 const waitForServer = (port = 8470) =>
   expect.poll(() => host.run(`curl -fsS 127.0.0.1:${port}/readyz`), PATIENTLY).toBeTruthy();
 
-async function follow({ command, shown }: CommandStep, replies?: ShellOptions['replies']): Promise<void> {
+/** Returns the commands of one of the README's shell blocks. */
+function readReadme(block: number): string[] {
+  const blocks = [
+    ...readFileSync(new URL('../../README.md', import.meta.url), 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
+  ];
+  return (blocks[block]?.[1] ?? '').split('\n').flatMap((line) => line.replace(/ +#.*/, '') || []);
+}
+
+/** Returns what the terminal has shown. */
+async function follow({ command, shown }: CommandStep, replies?: ShellOptions['replies']): Promise<string> {
   const { exitCode, output } = await host.attempt(command, { ...ANNA, ...(replies && { replies }) });
   const text = stripVTControlCharacters(output);
   expect({ exitCode, difference: findDifference(shown, text) }, `$ ${command}\n${text}`).toEqual({ exitCode: 0 });
   expect(text).not.toContain(PASSPHRASE);
+  return text;
 }
 
 /** Like a Mac, the laptop has no /proc and a linked temporary folder. It has no Docker and no controller either. */
@@ -57,22 +79,20 @@ beforeAll(async () => {
   host = await startSystemdHost({
     packageDirectory: installed.directory,
     files: {
-      '/etc/hosts': '127.0.0.1 localhost server git.example.org nas.example.org\n',
+      '/etc/hosts': '127.0.0.1 localhost server git.example.org nas.example.org ntfy.example.org\n',
       '/etc/sudoers.d/anna': 'anna ALL=(ALL) NOPASSWD: ALL\n',
       '/etc/skel/.gitconfig': '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n',
-      '/opt/compose.yaml': COMPOSE,
+      ...PROJECT_FILES,
       '/opt/receiver.cjs': RECEIVER,
       '/etc/systemd/system/receiver.service':
         '[Service]\nExecStart=node /opt/receiver.cjs\n[Install]\nWantedBy=multi-user.target\n',
     },
   });
-  await host.loadImages(['windlass-test/busybox:1']);
-  await host.run(`docker tag windlass-test/busybox:1 ${IMAGE}
-    ln -s /usr/local/bin/windlass /usr/bin
-    systemctl enable --now receiver
+  await loadImages(host);
+  await host.run(`systemctl enable --now receiver
     useradd -m -G docker anna
     install -d -o anna -g anna /srv/fleet /srv/uploads
-    sudo -iu anna sh -c 'mkdir .ssh; ssh-keygen -q -N "" -f .ssh/id_ed25519; ssh-keygen -q -N "" -f laptop-key'
+    sudo -iu anna sh -c 'mkdir .ssh; ssh-keygen -q -N "" -f .ssh/id_ed25519; ssh-keygen -q -N "" -f approver'
     for user in git store; do
       useradd -m -p '*' $user
       install -D /home/anna/.ssh/id_ed25519.pub /home/$user/.ssh/authorized_keys
@@ -80,13 +100,15 @@ beforeAll(async () => {
     sudo -iu git git init -q --bare fleet.git`);
   await host.run(
     `ssh-keyscan git.example.org nas.example.org > ~/.ssh/known_hosts
-    git clone -q git@git.example.org:fleet.git .
-    mkdir -p blog/data; cp /opt/compose.yaml blog; echo data > .gitignore
-    echo post > blog/data/post; echo picture > /srv/uploads/picture
-    git add .; git commit -qm "Add the blog"; git push -q
-    cd blog; docker compose up --detach`,
+    git clone -q git@git.example.org:fleet.git .`,
     ANNA,
   );
+  // The host has no registry, so the package was installed outside. The rest of the README's install runs here.
+  const rest = readReadme(0).filter((command) => !command.includes('npm '));
+  await host.run(rest.join('\n'), ANNA);
+  await startProjects(host);
+  await changeWiki(host, { action: 'edit', title: 'Recipes', text: RECIPE });
+  await callGitea(host, 'POST', 'user/repos', { name: 'recipes', auto_init: true, readme: 'Default' });
 }, 1_800_000);
 
 afterAll(async () => {
@@ -94,43 +116,89 @@ afterAll(async () => {
   installed?.remove();
 });
 
-it('turns a running project into a protected fleet in eight commands', async () => {
-  const container = await host.run('docker ps -q --filter name=blog-app');
-  const passphrase = [
-    ['Passphrase for', PASSPHRASE],
-    ['Repeat it', PASSPHRASE],
-    ['Make these changes?', 'y'],
-  ] as const;
-  const dialogues: ShellOptions['replies'][] = [
+it("turns running projects into a protected fleet with the README's commands", { timeout: 1_800_000 }, async () => {
+  const listDatabases = () => host.run('docker inspect --format {{.Id}} blog-app-1 wiki-db gitea-server-1');
+  const containers = await listDatabases();
+  const dialogues: NonNullable<ShellOptions['replies']>[] = [
     [
       ['may read the repository', '~/.ssh/id_ed25519'],
-      ['SSH host key', ''],
-      ['Address of the dashboard', '127.0.0.1:8000'],
-      // The receiver has that port, so the question is repeated.
-      [':8470', ''],
-      ['Where should alerts go?', ''],
-      ['URL to post to', 'http://127.0.0.1:8000/alerts'],
+      ['Where should alerts go?', 'http://ntfy.example.org:8000/alerts'],
       ['Off-site store', 'sftp://store@nas.example.org/~/windlass'],
       ['SSH key for the store', '~/.ssh/id_ed25519'],
-      ['SSH host key', ''],
-      ['first approver', await host.run('cat /home/anna/laptop-key.pub')],
-      ["The approver's name", 'anna'],
-      ['File for the recovery kit', ''],
-      ...passphrase,
+      ['to approve restores', '~/approver.pub'],
+      ['Passphrase for', PASSPHRASE],
+      ['Repeat it', PASSPHRASE],
+      ['Make these changes?', 'y'],
       ['Apply this plan?', 'y'],
     ],
     [['[y/N]', 'y']],
-    passphrase,
+    [
+      // `protect` has allowed the blog's host folder in the settings, which the kit holds.
+      ['Passphrase for', PASSPHRASE],
+      ['Make these changes?', 'y'],
+    ],
   ];
   const steps = readGuide('Declare the stacks', 'Start the service', 'Back up the data');
-  expect(steps.flatMap(({ command }) => command.split(/&&|;/))).toHaveLength(8);
-  for (const step of steps) await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
+  expect(steps.map(({ command }) => command)).toEqual(readReadme(1));
+  let screen = '';
+  for (const step of steps)
+    screen += await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
+  expect(screen.match(ANSWERED)).toHaveLength(12);
+
   for (const step of readGuide('Check the result')) await follow(step);
-  expect(await host.run('docker ps -q --filter name=blog-app')).toBe(container);
-  expect(JSON.parse(await host.run('windlass backups list blog -o json'))).toMatchObject([
-    { verifiedAtMs: expect.any(Number) },
+  expect(await listDatabases()).toBe(containers);
+  expect(await readWikiPage(host, 'Recipes')).toBe(RECIPE);
+  for (const stack of ['blog', 'gitea', 'wiki']) {
+    const [{ id, verifiedAtMs }] = JSON.parse(await host.run(`windlass backups list ${stack} -o json`));
+    expect(verifiedAtMs, stack).toEqual(expect.any(Number));
+    expect(await listCopies(), stack).toContain(id);
+  }
+  expect(await host.run('find /srv/fleet -name data -prune -o -user root -print')).toBe('');
+  expect(await host.run('find /etc/windlass -perm /077')).toBe('');
+});
+
+it('reads a deleted page from an opened backup', async () => {
+  await changeWiki(host, { action: 'delete', title: 'Recipes' });
+  const opened = host.attempt('echo $$ > /run/open.pid; exec windlass backups open wiki --port 18080:web:80');
+  try {
+    const readCopy = () => readWikiPage(host, 'Recipes', 18080);
+    await expect.poll(readCopy, { timeout: 300_000, interval: 3_000 }).toBe(RECIPE);
+    expect(await readWikiPage(host, 'Recipes')).toBeNull();
+  } finally {
+    await host.attempt('kill -INT "$(cat /run/open.pid)"');
+    const { exitCode, output } = await opened;
+    expect(exitCode, output).toBe(0);
+  }
+  expect(await host.run('docker ps --all --quiet --filter name=wiki-open')).toBe('');
+});
+
+it('restores a deleted repository with one command', async () => {
+  const readme = await callGitea(host, 'GET', 'repos/anna/recipes/raw/README.md');
+  await callGitea(host, 'DELETE', 'repos/anna/recipes');
+  await follow({ command: 'sudo windlass request restore gitea', exitCode: 0, shown: '' }, [
+    ['Which archive?', '1'],
+    ['Reason', 'the repository was deleted'],
+    ['[y/N]', 'y'],
   ]);
-  expect(await host.run('find /srv/fleet -user root; find /etc/windlass -perm /077')).toBe('');
+  expect(await callGitea(host, 'GET', 'repos/anna/recipes/raw/README.md')).toBe(readme);
+});
+
+it('keeps the data of a stack that is added later in the checkout, and backs it up', async () => {
+  host.writeFile('/opt/notes.yaml', NOTES);
+  await host.run(
+    `git clone -q git@git.example.org:fleet.git elsewhere; cd elsewhere
+    mkdir notes; cp /opt/notes.yaml notes/compose.yaml
+    git add notes; git commit -qm "Add the notes"; git push -q
+    sudo windlass reconcile --all --wait`,
+    { user: 'anna' },
+  );
+  await host.run('sudo windlass wait notes --timeout 3m; git pull -q; echo milk | sudo tee notes/data/list', ANNA);
+  expect(await host.run('curl -fsS 127.0.0.1:8081/list')).toBe('milk');
+  // The stack has the fleet's schedule, whose first backup `setup` takes at once.
+  await host.run('sudo windlass setup --yes', ANNA);
+  const [{ id }] = JSON.parse(await host.run('windlass backups list notes -o json'));
+  expect(await host.run(`windlass backups ls ${id}`)).toContain('list');
+  expect(await listCopies()).toContain(id);
 });
 
 it('changes nothing when it is repeated', async () => {
@@ -144,7 +212,6 @@ it('serves the dashboard and copies a backup off-site after a reboot', async () 
   await waitForServer();
   expect(await host.run('curl -fsS 127.0.0.1:8470')).toContain('<script');
   const { archive } = JSON.parse(await host.run('windlass backup blog -o json'));
-  const listCopies = () => host.run('windlass backups list --store offsite -o json');
   await expect.poll(listCopies, { ...PATIENTLY, interval: 10_000 }).toContain(archive);
   await host.run(`WINDLASS_KIT_PASSPHRASE='${PASSPHRASE}' windlass bootstrap windlass-kit.age --dry-run`);
 });
@@ -153,11 +220,11 @@ it('restores on a request from a laptop, and tells the receiver', async () => {
   const [{ id }] = JSON.parse(await host.run('windlass backups list blog -o json'));
   await host.run('rm blog/data/post /srv/uploads/picture; mkdir ~/laptop; ln -s /var/tmp ~/tmp', ANNA);
   const output = await runOnLaptop(`git clone -q git@git.example.org:fleet.git .
-    git config gpg.format ssh; git config user.signingkey ~/laptop-key
+    git config gpg.format ssh; git config user.signingkey ~/approver
     windlass check
     windlass request restore blog --archive ${id} --reason lost --yes --push
     git pull -q
-    windlass approve "$(basename requests/* .yaml)" --yes --push
+    windlass approve "$(basename requests/*blog* .yaml)" --yes --push
     WINDLASS_API_TOKEN=${await host.run('cat /etc/windlass/api-token')} windlass reconcile --all --server http://127.0.0.1:8470`);
   expect(output).toContain('COMPOSE_MISSING');
   await expect.poll(() => host.run('cat /srv/alerts'), PATIENTLY).toContain('restored blog');
@@ -197,8 +264,8 @@ it('stops with Docker, and starts with it', async () => {
 it('installs the service of a user, on the state that they applied with', async () => {
   await host.run('systemctl disable --now windlass; loginctl enable-linger anna; systemctl start user@$(id -u anna)');
   await host.run(
-    `git init -q own; cd own; mkdir wiki; grep -v volumes /opt/compose.yaml > wiki/compose.yaml
-    git add .; git commit -qm "Add the wiki"
+    `git init -q own; cd own; mkdir diary; grep -v volumes /opt/fleet/blog/compose.yaml > diary/compose.yaml
+    git add .; git commit -qm "Add the diary"
     windlass apply --yes --source . --settle 1s
     windlass setup --yes --source . --kit none --dashboard 8472
     systemctl --user is-enabled windlass`,
