@@ -42,6 +42,8 @@ export interface Settings {
   readonly acceptsAnyNode?: boolean;
   /** Set for a check in CI: no engine is asked, and stand-ins replace the variables and env files that git lacks. */
   readonly lacksHost?: boolean;
+  /** Set for the check before a request is signed: its plan reads no archived data, fetches no image and is never run. */
+  readonly plansQuickly?: boolean;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
   /** The schemes of the external secret stores, such as `op`. */

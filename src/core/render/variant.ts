@@ -57,6 +57,8 @@ export interface Variant {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   /** Drops published ports, container names and fixed addresses, so that the project can run next to the original. */
   readonly isolated?: boolean;
+  /** The container names that a copy leaves to its original. */
+  readonly takenNames?: readonly string[];
   /** Leaves out all other services. */
   readonly only?: OnlyServices;
   /**

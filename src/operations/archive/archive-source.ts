@@ -168,6 +168,7 @@ export class ArchiveSource implements Required<Source> {
     return {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
+      ...(synthetic.takenNames ? { takenNames: synthetic.takenNames } : {}),
       ...(synthetic.only ? { only: synthetic.only } : {}),
       ...(enclosed ? { enclosed } : {}),
       ...(synthetic.imitation ? { imitation: synthetic.imitation } : {}),

@@ -8,6 +8,7 @@ import { withoutLogArchiving } from '../../core/databases/write-ahead-log.ts';
 import { Fault } from '../../core/fault.ts';
 import { replaceConstraints } from '../../core/render/constraints.ts';
 import { aliasContainerNames } from '../../core/render/container-aliases.ts';
+import { dropContainerNames } from '../../core/render/dropped-names.ts';
 import { insertLabels } from '../../core/render/insert-labels.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
@@ -101,7 +102,8 @@ async function runCompose(
   const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
   const aliased =
     (variant.only || variant.enclosed) && stack.runtime !== 'swarm' ? aliasContainerNames(pinned ?? output) : pinned;
-  const reduced = variant.only ? keepServices(aliased ?? output, variant.only) : aliased;
+  const unnamed = (variant.takenNames ? dropContainerNames(aliased ?? output, variant.takenNames) : null) ?? aliased;
+  const reduced = variant.only ? keepServices(unnamed ?? output, variant.only) : unnamed;
   const unarchived =
     (variant.isolated ? withoutLogArchiving(reduced ?? output, listDatabases(stack)) : null) ?? reduced;
   const relocated = variant.private ? withPrivateData(unarchived ?? output, variant.private, scratch.tree) : unarchived;

@@ -39,7 +39,12 @@ export async function planTransfer(
   const volume = await findTakenVolume(ctx, target, manifest);
   if (volume !== null) return { kind: 'wait', why: volume };
   const canCopy = !isSourceDead && request.images !== 'current' && ctx.nodeNames.includes(getNodeName(stack));
-  if (canCopy && manifest.stack === stack && (await findNodeOutage(ctx, [stack])) === null) {
+  if (
+    canCopy &&
+    !ctx.deps.settings.plansQuickly &&
+    manifest.stack === stack &&
+    (await findNodeOutage(ctx, [stack])) === null
+  ) {
     const pins = manifest.images.flatMap(({ reference, imageId, digest }) =>
       imageId === null ? [] : { reference, id: imageId, digest },
     );

@@ -30,6 +30,8 @@ export interface RestoreOverrides {
   readonly rehearsal?: Variant['rehearsal'];
   /** The target takes the stack's place on another node, so it gets the host paths and external volumes themselves. */
   readonly isSuccessor?: true;
+  /** The target replaces the stack, and others may know its containers by name, so it keeps their names. */
+  readonly isMove?: true;
 }
 
 /** The secrets that were rotated after the backup keep their values. */

@@ -29,6 +29,7 @@ export interface SyntheticCommit {
   readonly ports?: Variant['ports'];
   readonly constraints?: Variant['constraints'];
   readonly isolated?: boolean;
+  readonly takenNames?: Variant['takenNames'];
   readonly only?: Variant['only'];
   /** Set if the services need not run the images that the archive recorded. */
   readonly images?: 'current';

@@ -270,22 +270,28 @@ describe('a move', () => {
     'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', `container_name: ${name}\n    volumes: [data`),
   });
   it.each([false, true])(
-    'or clone is rejected before quiescing if container names would collide (from an archive: %s)',
+    'is rejected before quiescing if container names would collide (from an archive: %s)',
     async (isNamed) => {
       const world = await deployShop(named('the-shop'));
       const archive = isNamed ? { archive: await archiveOf(world) } : {};
-      for (const kind of ['Move', 'Clone'] as const) {
-        const message = await tryPlan(world, { kind, ...archive }).then(
-          (result) => (result.kind === 'wait' ? result.why : 'planned'),
-          (fault: Fault) => fault.message,
-        );
-        expect(message).toMatch(/container.name the-shop/);
-        const owner = kind === 'Move' ? /stack shop\b/ : /container the-shop/;
-        expect(message).toMatch(isNamed ? owner : /remove it from shop/);
-      }
+      const message = await tryPlan(world, { kind: 'Move', ...archive }).then(
+        (result) => (result.kind === 'wait' ? result.why : 'planned'),
+        (fault: Fault) => fault.message,
+      );
+      expect(message).toMatch(/container.name the-shop/);
+      expect(message).toMatch(isNamed ? /stack shop\b/ : /remove it from shop/);
       expect(world.sim.world.container('the-shop').state).toBe('running');
     },
   );
+
+  it('differs from a clone, which leaves a container name to its original, also when it is restored', async () => {
+    const world = await deployShop(named('the-shop'));
+    await run(world, await planned(world, {}), { backUpSource: realBackup(world) });
+    expect(world.sim.world.container('shop2-web-1').state).toBe('running');
+    expect(world.sim.world.container('the-shop').state).toBe('running');
+    const { archive } = await world.sim.run(backup(world.ctx, 'shop2', { signal: never }));
+    expect((await world.sim.run(planRestore(world.ctx, { stack: 'shop2', archive }, never))).kind).toBe('plan');
+  });
 
   it('succeeds if the container name depends on the stack name', async () => {
     const world = await deployShop(named('$COMPOSE_PROJECT_NAME-web'));

@@ -5,6 +5,7 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { getAt } from '../../../core/json.ts';
 import { listMissingExternals } from '../../../core/plan/externals.ts';
+import { findMisleadingName } from '../../../core/render/dropped-names.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
@@ -78,6 +79,7 @@ export function toRestoreRequest(
     secrets,
     ...(followsGit && FOLLOW_GIT),
     ...(isMoveToNode(plan) && { isSuccessor: true }),
+    ...(plan.operation === 'move' && { isMove: true }),
   };
 }
 
@@ -185,11 +187,18 @@ export async function planClone(
       return wait(
         `port ${port.mapping.published} of service ${port.service.name} is already published by ${stack}: set other \`ports\` for the clone`,
       );
-    const fixed = applied && isSameNode ? await findFixedContainerName(ctx, applied) : null;
-    if (fixed !== null)
+    const fixed = applied && isSameNode ? await listFixedContainerNames(ctx, applied) : [];
+    if (operation === 'move' && fixed[0])
       return wait(
-        `service ${fixed.name} has the fixed container_name ${fixed.containerName}, which ${stack} still uses ${operation === 'move' ? `until ${target} is ready` : 'while the clone runs'}: remove it from ${stack} first`,
+        `service ${fixed[0].name} has the fixed container_name ${fixed[0].containerName}, which ${stack} still uses until ${target} is ready: remove it from ${stack} first`,
       );
+    const misleading =
+      applied &&
+      findMisleadingName(
+        applied.desired,
+        fixed.map(({ name }) => name),
+      );
+    if (misleading) return wait(misleading);
   }
   // A clone of an archive does not need the node of its original.
   const isChecked =
@@ -323,12 +332,12 @@ function describeClonePlan(
 }
 
 /**
- * Finds a service with a literal `container_name`, which would collide under any stack name. The restore planner checks
+ * Lists the services with a literal `container_name`, which would collide under any stack name. The restore planner checks
  * interpolated names once the archive exists.
  */
-async function findFixedContainerName(ctx: OperationContext, { stack, revision, desired }: Applied) {
+async function listFixedContainerNames(ctx: OperationContext, { stack, revision, desired }: Applied) {
   const fixed = desired.services.filter(({ replicas, containerName }) => replicas > 0 && containerName !== null);
-  if (fixed.length === 0) return null;
+  if (fixed.length === 0) return [];
   const { layout, files } = (await loadStackAtRevision(ctx, revision, stack)).stack;
   const texts = layout.kind === 'app' ? [layout.app.template.text] : [];
   for (const path of layout.kind === 'compose' ? layout.files : []) {
@@ -336,10 +345,8 @@ async function findFixedContainerName(ctx: OperationContext, { stack, revision, 
     if (file) texts.push(Buffer.from(await ctx.deps.source.blob(file.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8'));
   }
   const documents = texts.map((text) => parseDocument('compose.yaml', text).parsed?.value);
-  return (
-    fixed.find(({ name, containerName }) =>
-      documents.some((file) => getAt(file, ['services', name, 'container_name']) === containerName),
-    ) ?? null
+  return fixed.filter(({ name, containerName }) =>
+    documents.some((file) => getAt(file, ['services', name, 'container_name']) === containerName),
   );
 }
 

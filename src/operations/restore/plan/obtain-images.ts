@@ -33,7 +33,7 @@ export async function obtainArchivedImages(
     if (pin.build !== undefined) throw createMissingFault(service, pin, 'a new build would be a different image');
     if (pin.digest === null) throw createMissingFault(service, pin, 'it came from no registry');
     if (service.pullPolicy === 'never') throw createMissingFault(service, pin, 'its pull_policy is never');
-    if (pulled.has(pin.digest)) continue;
+    if (pulled.has(pin.digest) || deps.settings.plansQuickly) continue;
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]);
       await pullImage(deps, pin.digest, limited, { platform: readPlatform(service), tag: pin.reference });
@@ -44,7 +44,7 @@ export async function obtainArchivedImages(
       throw createMissingFault(service, pin, `its pull failed (${getErrorMessage(error)})`);
     }
   }
-  if (archived) return;
+  if (archived || deps.settings.plansQuickly) return;
   for (const [image, platform] of listRequiredImages({ desired, diff, pins: images.pins }, index, pulled).pull)
     if (!findObservedImage(index, image))
       await pullImage(deps, image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), { platform });

@@ -15,7 +15,7 @@ import type { RestorePlan, RestoreRequest } from '../../../state/records/restore
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { assertRestorableEntries } from '../../archive/check-entries.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import { markAffectedArchives } from '../../archive/verification-records.ts';
+import { findDamage, markAffectedArchives } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
 import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
@@ -49,6 +49,7 @@ import type { RestorePlanResult } from './restore-plan.ts';
 import { findSharedDataConflict } from './shared-data.ts';
 import { checkSwitch } from './switch-checks.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
+import { listTakenNames, reviewDroppedNames } from './taken-names.ts';
 
 /** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
 export const computeRestoreDigest = ({ lines: _lines, ...content }: RestorePlan): string =>
@@ -104,8 +105,9 @@ export async function planRestore(
   const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
   const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
   assertSpace(earlyNeeds);
-  const verified = await archives.store.verify(id, signal);
-  if (verified.wrong.length > 0) {
+  const readsData = !deps.settings.plansQuickly || findDamage(state, id) !== null;
+  const verified = readsData ? await archives.store.verify(id, signal) : null;
+  if (verified && verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.
     const markingError = await markAffectedArchives(state, primary, id, verified.wrong, deps.clock.nowMs()).then(
@@ -144,7 +146,12 @@ export async function planRestore(
     signal,
   });
   const { constraints = {} } = placement ?? {};
-  const synthetic = Object.keys(constraints).length > 0 ? { ...unpinned, constraints } : unpinned;
+  const takenNames = listTakenNames(deps, request);
+  const synthetic = {
+    ...unpinned,
+    ...(Object.keys(constraints).length > 0 && { constraints }),
+    ...(takenNames.length > 0 && { takenNames }),
+  };
   const lines = [...(placement?.lines ?? []), ...commitNotes, ...(backup?.warnings ?? [])];
   const waiting = Object.values(integrate).find(
     (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
@@ -228,6 +235,9 @@ export async function planRestore(
       why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
     };
   const { desired, unminted } = evaluated.resolved;
+  const dropped = reviewDroppedNames(deps, request, desired);
+  if (dropped.obstacle !== null) return { kind: 'wait', why: dropped.obstacle };
+  lines.push(...dropped.lines);
   await assertRestoredPins(ctx, placed, desired, signal);
   const unmountable = await findMissingBindSource(ctx, placed, desired);
   if (unmountable !== null) return { kind: 'wait', why: unmountable };
@@ -243,7 +253,9 @@ export async function planRestore(
   } = await matchStaging(planCtx, staged, manifest, evaluated, request, signal);
   lines.push(...skipped);
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
-  await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
+  // A quick plan copies no image from the original's node, so a missing one proves nothing there.
+  if (!deps.settings.plansQuickly || isOnTargetNode(manifest.stack))
+    await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
   const model = await evaluated.resolved.project(signal);
   const restored = { stack: manifest.stack, target, made: synthetic, folders };
   const origins = listOverlayOrigins(deps, restored, manifest, model);
@@ -340,7 +352,7 @@ async function assertStageable(
     const obstacle = await payloads?.findWriteObstacle?.(staging, signal);
     if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
   }
-  await assertRestorableEntries(archives, archives.store, manifest, signal);
+  if (!deps.settings.plansQuickly) await assertRestorableEntries(archives, archives.store, manifest, signal);
 }
 
 /**

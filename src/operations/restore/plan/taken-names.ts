@@ -1,0 +1,45 @@
+// Decides which container names a restored stack has to leave to its original.
+import { findMisleadingName } from '../../../core/render/dropped-names.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
+import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
+import type { Dependencies } from '../../dependencies.ts';
+
+/** A drill has no container names at all, and a moved stack has no original to leave them to. */
+function findOriginal({ store }: Dependencies, request: RestoreRequest): Applied | null {
+  const { stack, target = stack, enclosed, isMove } = request;
+  const isBeside = target !== stack && getNodeName(target) === getNodeName(stack) && !enclosed && !isMove;
+  return isBeside ? store.applied(stack) : null;
+}
+
+/** The archive of a copy has the Compose files of its original, so what the copy has left out stays out. */
+export function listTakenNames(deps: Dependencies, request: RestoreRequest): readonly string[] {
+  const { stack, target = stack } = request;
+  if (request.enclosed || getNodeName(target) !== getNodeName(stack)) return [];
+  const revision = deps.store.applied(stack)?.revision;
+  const inherited = (revision && deps.state.archive.syntheticCommits.get(revision)?.takenNames) || [];
+  const services = findOriginal(deps, request)?.desired.services ?? [];
+  return [...new Set([...inherited, ...services.flatMap(({ containerName }) => containerName ?? [])])];
+}
+
+/** Returns the lines for the plan, or why the copy cannot run. */
+export function reviewDroppedNames(
+  deps: Dependencies,
+  request: RestoreRequest,
+  copy: Desired,
+): { readonly lines: readonly string[]; readonly obstacle: string | null } {
+  const original = findOriginal(deps, request)?.desired;
+  if (!original) return { lines: [], obstacle: null };
+  const unnamed = original.services.filter(
+    ({ name, containerName }) =>
+      containerName !== null && copy.services.find((service) => service.name === name)?.containerName === null,
+  );
+  const names = unnamed.map(({ name }) => name);
+  return {
+    lines: unnamed.map(
+      ({ name, containerName }) => `${name} runs without its container_name ${containerName}, until it follows git`,
+    ),
+    obstacle: findMisleadingName(original, names),
+  };
+}
