@@ -47,6 +47,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'a policy is invalid, for example because of a malformed key, an unknown principal or an unreachable threshold',
   PROJECT_INCLUDED: 'a Compose file is included by another stack, so it is not deployed as a separate stack',
   PROJECT_NOT_LEFT_OUT: 'a file under `leftOut` in fleet.yaml is declared as a stack, and is deployed',
+  FILE_IGNORED: 'a job or another document for Windlass has a name or folder under which nothing reads it',
   PROJECT_SKIPPED: 'a Compose project, or a submodule or link that may hold one, is not deployed',
   PROVIDER_ELSEWHERE: 'a stack and its provider run on different engines',
   PROVIDER_INVALID: 'the values that a provider offers cannot be rendered',

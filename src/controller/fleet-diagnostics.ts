@@ -1,4 +1,4 @@
-// Reports what no stack's status shows: a project that fleet.yaml does not cover, and an error in fleet.yaml itself.
+// Reports what no stack's status shows: a project or document that nothing reads, and an error in fleet.yaml itself.
 import { summarizeDiagnostics } from '../core/spec/diagnostic.ts';
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import { FLEET } from '../core/state/stack-id.ts';
@@ -12,13 +12,16 @@ export function reportFleetDiagnostics({ deps, reporter }: ControllerScope, { di
   const reported = new Set(reportedDiagnostics.get(deps.source.spec.name));
   // A file whose stack has an uncertain name is reported for that stack.
   const current = diagnostics.filter(({ severity, code }) =>
-    severity === 'error' ? code !== 'NAME_UNKNOWN' : code === 'PROJECT_SKIPPED',
+    severity === 'error' ? code !== 'NAME_UNKNOWN' : code === 'PROJECT_SKIPPED' || code === 'FILE_IGNORED',
   );
   const added = current.filter(({ summary }) => !reported.has(deps.redact(summary)));
   for (const diagnostic of added.slice(0, MAX_EVENTS))
     if (diagnostic.severity === 'error')
       reporter.emit(FLEET, 'error', 'InvalidSpec', summarizeDiagnostics([diagnostic]));
-    else reporter.emit(FLEET, 'warning', 'ProjectSkipped', `${diagnostic.summary}; ${diagnostic.help}`);
+    else {
+      const reason = diagnostic.code === 'FILE_IGNORED' ? 'FileIgnored' : 'ProjectSkipped';
+      reporter.emit(FLEET, 'warning', reason, `${diagnostic.summary}; ${diagnostic.help}`);
+    }
   if (added.length > MAX_EVENTS) reporter.log(`\`windlass validate\` lists ${added.length - MAX_EVENTS} more`);
   if (added.length > 0 || current.length !== reported.size)
     reportedDiagnostics.put(

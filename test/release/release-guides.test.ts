@@ -93,6 +93,8 @@ describe('Promote from staging to production', { timeout: 600_000 }, () => {
     await team.publish(6);
     await follow('Let production follow staging', 'Release to both');
     await expectStatus('success', '2 stacks succeeded');
+    expect(await team.run('windlass get shop-production')).toMatch(/^job +report/m);
+    expect(await team.run('windlass get shop-staging')).not.toMatch(/^job +report/m);
     await expect.poll(() => team.production.write(), POLL).toBe(true);
     await team.publish(7, { files: WITHOUT_ORDERS });
     await team.publish(8);

@@ -15,6 +15,7 @@ import { checkImageSchedule, checkWindows, resolveWindows } from './load/setting
 import { dropIncludedProjects, reportDeclaredLeftOut, reportUndiscoveredProjects } from './load/skipped.ts';
 import { StackReferences } from './load/stack-references.ts';
 import { claimDeployedStacks } from './load/uncertain-nodes.ts';
+import { reportUnreadFiles } from './load/unread-files.ts';
 import type { LoadInput, Loading } from './loaded.ts';
 
 export type { LoadCache };
@@ -39,6 +40,7 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
   const { copies } = references;
   const candidates = declarations.map((declaration) => getCandidate(ctx, apps, references, declaration));
   ctx.diagnostics.push(...apps.warnAboutUnused(), ...references.warnAboutUnknownMembers());
+  if (input.reportsUnreadFiles) yield* reportUnreadFiles(ctx, declarations);
   ctx.trimCache();
 
   const rootStack = declarations.find(({ folder }) => folder === '')?.name;

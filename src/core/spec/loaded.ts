@@ -194,6 +194,8 @@ export interface LoadInput {
   /** The folder name that `git clone` would choose. */
   readonly repositoryName?: string;
   readonly hasOverlay?: boolean;
+  /** Also reads the other YAML files, to warn of those that are meant for Windlass. */
+  readonly reportsUnreadFiles?: boolean;
   /** The nodes with an overlay of their own. The loader never reads there, so that a node that is down delays no other. */
   readonly overlayNodes?: readonly string[];
   /** The configured nodes. If absent, any node is accepted. */

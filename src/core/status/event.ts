@@ -46,6 +46,7 @@ export type EventReason =
   | 'KeptDataRemoved'
   | 'LeaseLost'
   | 'ProjectSkipped'
+  | 'FileIgnored'
   | 'Recovered'
   | 'Rehearsed'
   | 'ReplicaNotPruned'

@@ -72,6 +72,8 @@ export class FleetReader {
       hasOverlay:
         (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) ||
         Boolean(source.variant?.(commit) || settings.lacksHost),
+      // Nobody could correct the files of an archive.
+      reportsUnreadFiles: !source.variant?.(commit),
       overlayNodes: [...(nodePorts ?? [])].flatMap(([node, ports]) => (ports.hostFiles.isOverlayOnNode ? node : [])),
       ...(settings.acceptsAnyNode
         ? {}

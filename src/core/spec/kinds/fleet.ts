@@ -45,7 +45,7 @@ export const Fleet = Type.Object(
         {
           maxItems: 10_000,
           description:
-            'paths or globs of the Compose files and folders that are not stacks on purpose, and so get no warning',
+            'paths or globs of the Compose files, documents and folders that are unused on purpose, and so get no warning',
         },
       ),
     ),

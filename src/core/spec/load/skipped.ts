@@ -15,9 +15,11 @@ const findLeftOut = ({ fleet }: LoadContext, file: string): number =>
     (path) => isWithin(file, path.replace(/^\.\/|\/$/g, '')) || matchGlob(`${path}/**`, file),
   ) ?? -1;
 
+export const isLeftOut = (ctx: LoadContext, file: string): boolean => findLeftOut(ctx, file) >= 0;
+
 export function reportSkipped(ctx: LoadContext, file: string, reason: string, help: string): void {
   // While fleet.yaml is invalid, it is not known what it covers.
-  if ((ctx.fleet && !ctx.fleet.value) || findLeftOut(ctx, file) >= 0) return;
+  if ((ctx.fleet && !ctx.fleet.value) || isLeftOut(ctx, file)) return;
   ctx.diagnostics.push({
     severity: 'warning',
     code: 'PROJECT_SKIPPED',
