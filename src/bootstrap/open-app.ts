@@ -7,7 +7,7 @@ import { type Flags, type OpenedApp, type RequiredResources, textFlag } from '..
 import { getErrorMessage } from '../core/fault.ts';
 import { describeUnencrypted } from '../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
-import { UsageError } from '../core/usage-error.ts';
+import { SudoNeededError, UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import { assertBootstrapFinished } from './new-host/unfinished.ts';
@@ -38,7 +38,10 @@ export async function openApp(
       { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
       { detached, user },
     );
-  const { source, unsupported, pollMs, intervalMs, schedule, api, warning, ...configured } = settings;
+  const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
+  const needsSudo = rootsFolder !== undefined && source === null && !isBootstrap;
+  if (needsSudo && (needs !== 'state' || !existsSync(join(configured.stateDir, 'windlass.db'))))
+    throw new SudoNeededError(rootsFolder);
   if (warning !== undefined) warn(`warning: ${warning}`);
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
@@ -66,6 +69,10 @@ export async function openApp(
     if (storedSource) {
       await deps.close();
       deps = await openDependencies({ ...options, source: storedSource });
+    } else if (needsSudo) {
+      // An earlier command has left a state directory with nothing in it.
+      await deps.close();
+      throw new SudoNeededError(rootsFolder);
     } else deps = { ...deps, source: createUnconfiguredSource(placeholder.name) };
   }
   if (detached && options.settingsFile === undefined)

@@ -83,6 +83,7 @@ export function formatGroupHelp(name: string, group: readonly Command[]): string
       `windlass ${name}`,
       group.map((command) => [formatUsage(command), command.summary]),
     ),
+    ...(name === 'backups' ? ['', 'To restore a stack from an archive, run `windlass request restore STACK`.'] : []),
     '',
     wrapShellCommand(group[0]?.example ?? '', 'example: '),
     `Run \`windlass ${name} ${group[0]?.path[1] ?? ''} --help\` for details.`,

@@ -3,6 +3,7 @@ import type { CloneService } from '../app/clone/clone-service.ts';
 import type { HostFacts } from '../app/published/inspect-host.ts';
 import { Fault } from '../core/fault.ts';
 import type { PublishedArchive, StatusReading } from '../core/published/document.ts';
+import { SudoNeededError } from '../core/usage-error.ts';
 import type { CommandContext, Flag } from './command.ts';
 import { openCloneService, tryOpenCloneService } from './signing.ts';
 import { formatStatusReading } from './views/published-status.ts';
@@ -15,7 +16,7 @@ export const PUBLISHED_FLAG: Flag = {
 export interface PublishedLookup {
   readonly clone: CloneService['clone'];
   readonly reading: StatusReading;
-  /** Null with --published. */
+  /** Null with --published, or if only root can read this machine's state. */
   readonly host: HostFacts | null;
 }
 
@@ -31,7 +32,24 @@ export async function lookUpPublished(
   context: CommandContext,
   hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
 ): Promise<PublishedLookup | null> {
-  const host = context.flags['published'] ? null : await (await context.openApp('state')).system.inspectHost();
+  if (context.flags['published']) return readLookup(context, null, hasOwnAnswer);
+  try {
+    return await readLookup(context, await (await context.openApp('state')).system.inspectHost(), hasOwnAnswer);
+  } catch (error) {
+    // On the controller's host, the status document answers those who cannot read the state.
+    if (!(error instanceof SudoNeededError) || !context.clone || (await tryOpenCloneService(context)) === null)
+      throw error;
+    const lookup = await readLookup(context, null, hasOwnAnswer);
+    if (lookup?.reading.kind !== 'verified') throw error;
+    return lookup;
+  }
+}
+
+async function readLookup(
+  context: CommandContext,
+  host: HostFacts | null,
+  hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
+): Promise<PublishedLookup | null> {
   if (host && (!context.clone || (await hasOwnAnswer(host)))) return null;
   const service = host ? await tryOpenCloneService(context) : await openCloneService(context);
   if (service === null) return null;

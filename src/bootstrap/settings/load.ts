@@ -30,6 +30,7 @@ export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
   readonly schedule?: ZonedSchedule;
   readonly api: Controller['api'];
   readonly warning: string | undefined;
+  readonly rootsFolder: string | undefined;
   /** The settings in windlass.yaml that this version does not support. */
   readonly unsupported: readonly string[];
 }
@@ -39,7 +40,7 @@ export async function loadSettings(
   flags: Flags,
   { detached = false, user = 'command' }: { readonly detached?: boolean; readonly user?: SettingsUser } = {},
 ): Promise<LoadedSettings> {
-  const { file: settingsFile, config, stateDir, warning } = await locateSettings(flags, user);
+  const { file: settingsFile, config, stateDir, warning, rootsFolder } = await locateSettings(flags, user);
   const declared = config?.sources?.[0];
   const sourceOverride = findNamedSource(flags);
   const url = sourceOverride ?? declared?.url;
@@ -55,6 +56,7 @@ export async function loadSettings(
     ...(settingsFile && { settingsFile }),
     stateDir,
     warning,
+    rootsFolder,
     api: config?.api,
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
     ...(sourceOverride === undefined || sourceOverride === declared?.url

@@ -10,6 +10,7 @@ import { findSettingsFile, readSettingsFile } from './config-file.ts';
 import { readRecord, tryReadRecord } from './record.ts';
 
 const SYSTEM_SETTINGS = '/etc/windlass/windlass.yaml';
+const SYSTEM_STATE = '/var/lib/windlass';
 
 /**
  * - `command` follows the controller.
@@ -25,6 +26,8 @@ export interface LocatedSettings {
   readonly stateDir: string;
   /** Set if this host seems to have settings that the command does not get. */
   readonly warning?: string;
+  /** Set if this user has no settings, but root has an installation in this folder. */
+  readonly rootsFolder?: string;
 }
 
 const isRoot = (): boolean => process.getuid?.() === 0;
@@ -36,9 +39,7 @@ export const getServiceSettingsPath = (): string =>
   isRoot() ? SYSTEM_SETTINGS : join(getUserConfigDir(), 'windlass', 'windlass.yaml');
 
 export const getDefaultStateDir = (): string =>
-  isRoot()
-    ? '/var/lib/windlass'
-    : join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'windlass');
+  isRoot() ? SYSTEM_STATE : join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'windlass');
 
 export function findNamedStateDir(flags: Flags): string | undefined {
   const path = textFlag(flags, 'state') ?? (process.env['WINDLASS_STATE'] || undefined);
@@ -80,9 +81,12 @@ export async function locateSettings(flags: Flags, user: SettingsUser = 'command
   if (service) return applyFile(service, chooseStateDir(service));
   if (record?.settingsPath)
     return { ...none, warning: `the controller's ${record.settingsPath} is gone; name its settings with --config` };
-  if (mayUseService && record === null && !isRoot() && existsSync(dirname(SYSTEM_SETTINGS)))
-    return { ...none, warning: `this command does not use ${SYSTEM_SETTINGS}; for that controller, run it with sudo` };
-  return none;
+  if (!mayUseService || record !== null || isRoot()) return none;
+  if (existsSync(dirname(SYSTEM_SETTINGS))) {
+    const warning = `this command does not use ${SYSTEM_SETTINGS}; for that controller, run it with sudo`;
+    return { ...none, warning, rootsFolder: dirname(SYSTEM_SETTINGS) };
+  }
+  return existsSync(SYSTEM_STATE) ? { ...none, rootsFolder: SYSTEM_STATE } : none;
 }
 
 async function applyFile(file: SettingsFile, stateDir: string): Promise<LocatedSettings> {
