@@ -297,8 +297,6 @@ await main(async () => {
       await windlass(0, 'requests', 'orders');
     }
     await windlass(0, 'history');
-    print('\nDone. Try it on your own repository:  npm run windlass -- plan --source URL-OR-PATH');
-    return 0;
   } finally {
     if (controller && controller.exitCode === null) {
       const ended = new Promise((resolve) => controller.once('close', resolve));
@@ -316,4 +314,7 @@ await main(async () => {
     }
     rmSync(folder, { recursive: true, force: true });
   }
+  // The controller logs its shutdown, so this comes after the clean-up.
+  print('\nDone. Try it on your own repository:  npm run windlass -- plan --source URL-OR-PATH');
+  return 0;
 });
