@@ -1,5 +1,6 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
+import { describeAutoQuiesce } from '../../core/archive/auto-quiesce.ts';
 import { describeEmptiedData } from '../../core/archive/lost-data.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
@@ -7,7 +8,7 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listScaledServices } from '../../core/hook/running-hooks.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
-import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
+import { hasDumpJobs, type Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
@@ -50,10 +51,11 @@ import { confirmResticPayloads } from './confirm-restic.ts';
 import { dumpDatabases } from './dump-databases.ts';
 import { BackupProofs } from './dump-proofs.ts';
 import { findOtherWriters } from './other-users.ts';
-import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
+import { type ReadSourcesInput, readSources } from './read-sources.ts';
 import { type BackupSubject, loadBackupSubject, sealOrRecallHostFiles } from './recorded-subject.ts';
 import { openResticWriter, planTreeCapture } from './restic-writer.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
+import type { SourceToRead } from './source-copy.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
 import { openSwarmBackup } from './swarm/backup-context.ts';
 
@@ -306,10 +308,12 @@ async function writeArchive(
     for (const line of undumped) note(`warning: ${line}`);
     const capture = planned.withRebuilt(dumps.dumped.map(({ folder }) => folder));
     const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
-    const quiesceModes =
+    const chosenModes =
       move === undefined
-        ? replaceAuto(chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name), dumps), 'stop')
+        ? chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name), dumps)
         : planFullStop(desired);
+    // A restore is about to stop the services anyway, and what they save as they end belongs in its safety archive.
+    const modes = purpose === 'safety' ? replaceAuto(chosenModes, 'stop') : chosenModes;
     const startStoringProject = (): Promise<StoredProject> =>
       (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));
     const sources = captured.map((entry): SourceToRead => {
@@ -329,7 +333,7 @@ async function writeArchive(
       const tree = planTreeCapture(restic, { ...place, payloads, stack: stack.name, node });
       return { ...place, ...tree, label, services, plain: restic !== null, store };
     });
-    const describeArchive = async () => {
+    const describeArchive = async (quiesceModes: ReadonlyMap<string, Quiesce>) => {
       const completeManifest = await prepareManifest(ctx, subject, appBackup, {
         purpose,
         capture,
@@ -356,7 +360,7 @@ async function writeArchive(
       project: desired.project,
       payloads,
       sources,
-      modes: quiesceModes,
+      modes,
       findOtherWriters: () =>
         findOtherWriters(ctx, { desired, locations: capture.locations, findSwarmNode: swarm?.findHostname }, signal),
       reusable,
@@ -385,6 +389,8 @@ async function writeArchive(
     const { partial } = markPartial(manifest);
     const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack.name}\`` : '';
     if (partial) note(`warning: the archive${suffix}`);
+    const { still, stops } = describeAutoQuiesce(manifest);
+    for (const line of [...still, ...stops]) note(line);
     const unstopped = describeLiveData(manifest);
     const killed = describeKilledWriters(manifest);
     const previous = purpose === 'backup' ? await readLastManifest(deps, stack.name) : null;
@@ -393,13 +399,19 @@ async function writeArchive(
     for (const message of emptied)
       publishEvent(deps, { stack: stack.name, level: 'warning', reason: 'DataEmptied', message, revision: '' });
     // A service with `quiesce: none` keeps running on purpose.
-    const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
+    const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !modes.has(name)));
     const ofDumps = [...undumped, ...unproven];
     publishEvent(deps, {
       stack: stack.name,
       level: partial || hasOtherWriters || ofDumps.length > 0 ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed, ...ofDumps].join('; '),
+      message: [
+        `archive ${archive}${suffix}`,
+        ...(hasOtherWriters ? unstopped : []),
+        ...killed,
+        ...stops,
+        ...ofDumps,
+      ].join('; '),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };

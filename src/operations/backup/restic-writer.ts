@@ -6,7 +6,7 @@ import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { BlobWriter } from '../../ports/blob-repository.ts';
 import type { Payloads } from '../../ports/payloads.ts';
 import { getMainStore } from '../archive/store-presence.ts';
-import type { SourceToRead } from './read-sources.ts';
+import type { SourceToRead } from './source-copy.ts';
 
 /** Without `archives.restic`, the repositories inside the main store are used. Throws RESTIC_UNFIT without restic. */
 export function openResticWriter(archives: ArchiveBackend, stack: string, signal: AbortSignal): Promise<BlobWriter> {

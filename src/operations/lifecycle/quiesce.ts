@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
@@ -31,7 +32,7 @@ export async function hasRestartedSinceMove(
   });
 }
 
-/** With `move`, the containers stay quiesced until that move ends. */
+/** A second call adds to the containers of the first. With `move`, they stay quiesced until that move ends. */
 export async function quiesceStack(
   parent: OperationContext,
   stack: string,
@@ -43,20 +44,19 @@ export async function quiesceStack(
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
+  const record = (added: readonly QuiescedContainer[]): void => {
+    const previous = listQuiescedContainers(ctx, stack).filter((entry) => !added.some(({ id }) => id === entry.id));
+    state.stack.quiesced.put(stack, [...previous, ...added]);
+  };
   if (isSwarmStack(ctx, stack)) {
     const services = await planServiceQuiesce(ctx, project, modes, signal);
     for (const [service, mode] of modes) if (mode !== 'none') note?.(`stopping ${service}`);
-    if (services.length > 0) state.stack.quiesced.put(stack, services);
+    if (services.length > 0) record(services);
     return quiesceServices(ctx, services, signal);
   }
   const quiesced = await planQuiesce(ctx, stack, modes, note);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
-  // A resumed move must keep the containers that it has already recorded.
-  const previous =
-    move === undefined
-      ? []
-      : listQuiescedContainers(ctx, stack).filter((container) => !quiesced.some(({ id }) => id === container.id));
-  if (quiesced.length > 0) state.stack.quiesced.put(stack, [...previous, ...quiesced]);
+  if (quiesced.length > 0) record(quiesced);
   if (move !== undefined) {
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
     state.stack.moveMarkers.put(stack, { move, starts });

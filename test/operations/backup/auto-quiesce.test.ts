@@ -1,0 +1,180 @@
+// Tests which services `quiesce: auto` stops, in which order a backup copies and uploads, and that its archive shows
+// one moment. The volumes are simulated, and a write gives one a new fingerprint.
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { readArchive, readArchiveBlob } from '../../../src/operations/archive/read-archive.ts';
+import { type BackupOptions, backup } from '../../../src/operations/backup/backup.ts';
+import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
+import type { PayloadSource } from '../../../src/ports/payloads.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const COMPOSE = `services:
+  db: { image: "windlass-test/busybox:1", volumes: ["data:/data"] }
+  web: { image: "windlass-test/busybox:1", volumes: ["photos:/photos"] }
+volumes: { data: {}, photos: {} }
+`;
+const getKey = (source: PayloadSource): string => (source.kind === 'volume' ? source.name.replace('shop_', '') : '');
+
+async function setUp(quiesce = 'auto', isRemote = false) {
+  const sim = new SimEnvironment();
+  onTestFinished(() => sim.dispose());
+  const archives = new SimArchives(sim);
+  let writes = 0;
+  const write = (key: string): void => void archives.volumes.set(`shop_${key}`, { file: `${writes++}` });
+  for (const key of ['data', 'photos']) write(key);
+  sim.source.push({
+    'stacks/shop/compose.yaml': COMPOSE,
+    'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: ${quiesce} }\n`,
+  });
+  await sim.apply();
+  const isRunning = (service: string): boolean => sim.world.container(`shop-${service}-1`).state === 'running';
+  /** The steps of the backup, without its scans. `onStep` is also told of those. */
+  const steps: string[] = [];
+  const control = { unscannable: '', onStep: (_step: string): void => {} };
+  const take = (step: string): void => {
+    if (!step.startsWith('scan')) steps.push(step);
+    control.onStep(step);
+  };
+  const plain = archives.payloads();
+  const payloads: typeof plain = {
+    ...plain,
+    async fingerprint(source, { since }) {
+      const key = getKey(source);
+      if (key === control.unscannable) return null;
+      take(`scan ${key}`);
+      const digest = JSON.stringify(archives.volumes.get(`shop_${key}`));
+      const changedPaths = since && since.digest !== digest ? ['file'] : [];
+      const facts = { sizeBytes: 1, entryCount: 1, newestChangeMs: 0, isReusable: false };
+      return { ...facts, digest, changedPaths, awaitBarrier: async () => true };
+    },
+    read(source, options) {
+      take(`upload ${getKey(source)}`);
+      return plain.read(source, options);
+    },
+    async hold(source, options) {
+      take(`hold ${getKey(source)}`);
+      const { stream, done } = plain.read(source, options);
+      const chunks = await Array.fromAsync(stream);
+      async function* replay(): AsyncGenerator<Uint8Array> {
+        take(`upload ${getKey(source)}`);
+        yield* chunks;
+      }
+      return { reading: { stream: replay(), done }, isComplete: true, discard: async () => {} };
+    },
+  };
+  const { engine } = sim.deps;
+  const watch =
+    (verb: 'stop' | 'start'): typeof engine.start =>
+    (id, signal) => {
+      take(`${verb} ${sim.world.container(id).name.split('-')[1]}`);
+      return engine[verb](id, signal);
+    };
+  const watched = { ...engine, stop: watch('stop'), start: watch('start') };
+  archives.open({ payloads, engine: watched });
+  archives.open({ payloads, engine: watched, archives: { ...sim.deps.archives!, isRemote } });
+
+  /** Also checks that the archive holds the data as it is afterwards, and that the services are back. */
+  async function backUp(options: Partial<BackupOptions> = {}) {
+    const notes: string[] = [];
+    const { signal } = new AbortController();
+    const { archive } = await sim.run(
+      backup(sim.ctx, 'shop', { signal, note: (line) => notes.push(line), ...options }),
+    );
+    const { manifest } = await readArchive(sim.deps.archives!, archive);
+    for (const { name, blob } of manifest.payloads) {
+      const bytes = await readArchiveBlob(sim.deps.archives!.store, blob.digest, blob.sizeBytes);
+      expect(JSON.parse(`${bytes}`)).toEqual(archives.volumes.get(`shop_${name}`));
+    }
+    expect(['db', 'web'].filter(isRunning)).toEqual(['db', 'web']);
+    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+    const [data, photos] = manifest.payloads;
+    return { manifest, data, photos, notes };
+  }
+  /** Makes the database write before each scan of its volume, until it is stopped. */
+  const keepBusy = (step: string): void => {
+    if (step === 'scan data' && !steps.includes('stop db')) write('data');
+  };
+  return { control, steps, write, keepBusy, backUp };
+}
+
+describe('`quiesce: auto`', () => {
+  it('stops nothing if all data holds still', async () => {
+    const { steps, backUp } = await setUp();
+    const { manifest, data, photos } = await backUp();
+    expect(steps).toEqual(['upload data', 'upload photos']);
+    expect([data?.heldStill, photos?.heldStill]).toEqual([true, true]);
+    expect(manifest.quiesced.map(({ how }) => how)).toEqual(['none', 'none']);
+  });
+
+  it('copies a place again that changed while another one was copied', async () => {
+    const { control, steps, write, backUp } = await setUp();
+    control.onStep = (step) => void (step === 'upload photos' && write('data'));
+    await backUp();
+    expect(steps).toEqual(['upload data', 'upload photos', 'upload data']);
+  });
+
+  it('scans the other places again after such a copy', async () => {
+    const { control, steps, write, backUp } = await setUp();
+    control.onStep = (step) => {
+      if (step === 'upload photos' && steps.length === 2) write('data');
+      if (step === 'upload data' && steps.length === 3) write('photos');
+    };
+    await backUp();
+    expect(steps).toEqual(['upload data', 'upload photos', 'upload data', 'upload photos']);
+  });
+
+  it('stops only the writers of the place that keeps changing, and names its files', async () => {
+    const { control, steps, keepBusy, backUp } = await setUp();
+    control.onStep = keepBusy;
+    const { manifest, data, photos, notes } = await backUp();
+    expect(steps).toEqual(['upload photos', 'stop db', 'upload data', 'start db']);
+    expect(data?.keptChanging).toEqual(['file']);
+    expect(data?.heldStill).toBeUndefined();
+    expect(photos?.heldStill).toBe(true);
+    expect(manifest.quiesced).toEqual([
+      { service: 'db', how: 'stop' },
+      { service: 'web', how: 'none' },
+    ]);
+    expect(notes.filter((line) => line.endsWith(': file'))).toHaveLength(1);
+  });
+
+  it('also stops the writers of a place that changes just before the stop', async () => {
+    const { control, steps, write, keepBusy, backUp } = await setUp();
+    control.onStep = (step) => (step === 'stop db' ? write('photos') : keepBusy(step));
+    await backUp();
+    expect(steps.slice(1, 5)).toEqual(['stop db', 'upload data', 'stop web', 'upload photos']);
+  });
+
+  it('stops the writers of a place whose changes a scan would miss', async () => {
+    const { control, steps, backUp } = await setUp();
+    control.unscannable = 'data';
+    expect((await backUp()).data?.keptChanging).toEqual([]);
+    expect(steps).toEqual(['upload photos', 'stop db', 'upload data', 'start db']);
+  });
+
+  it('still stops a service that is set to `stop`, and gets what it writes as it ends', async () => {
+    const { control, steps, write, backUp } = await setUp('{ "*": auto, db: stop }');
+    control.onStep = (step) => void (step === 'stop db' && write('data'));
+    expect((await backUp()).data?.keptChanging).toBeUndefined();
+    expect(steps.slice(2)).toEqual(['stop db', 'upload data', 'start db']);
+  });
+
+  it('reads the data of a service with `none` outside the stop', async () => {
+    const { control, steps, keepBusy, backUp } = await setUp('{ "*": auto, web: none }');
+    control.onStep = keepBusy;
+    expect((await backUp()).photos?.live?.services).toEqual(['web']);
+    expect(steps).toEqual(['stop db', 'upload data', 'start db', 'upload photos']);
+  });
+
+  it('stops the writers for a safety archive, whose data is about to be replaced', async () => {
+    const { steps, backUp } = await setUp();
+    await backUp({ purpose: 'safety' });
+    expect(steps.slice(0, 2)).toEqual(['stop web', 'stop db']);
+  });
+});
+
+it('uploads to a remote store only after the restart', async () => {
+  const { steps, backUp } = await setUp('{ web: none }', true);
+  await backUp();
+  expect(steps).toEqual(['stop db', 'hold data', 'hold photos', 'start db', 'upload data', 'upload photos']);
+});
