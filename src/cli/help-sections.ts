@@ -23,8 +23,7 @@ export const HELP_SECTIONS: readonly HelpSection[] = [
     rows: [
       { names: ['plan', 'diff'], summary: 'show what a deploy would change, or one stack in detail' },
       { names: ['apply', 'rehearse'], summary: 'deploy the latest commit, or try it on a copy of the data' },
-      'run',
-      'reconcile',
+      { names: ['run', 'reconcile'], summary: 'run the controller, or let it fetch and reconcile now' },
       { names: ['rollback', 'prune'], summary: 'go back to an earlier revision, or remove deleted stacks' },
     ],
   },
