@@ -38,6 +38,7 @@ async function main(): Promise<number> {
   const stop = new AbortController();
   const abort = new AbortController();
   let drains = false;
+  let stopNotice: string | undefined;
   let checksPaths = false;
   let isController = false;
   let isSignalled = false;
@@ -47,7 +48,8 @@ async function main(): Promise<number> {
   };
   const onSignal = (): void => {
     if (abort.signal.aborted) exit(1);
-    if (drains && !isSignalled)
+    if (stopNotice !== undefined) io.log(isSignalled ? 'exiting now' : `${stopNotice}; press Ctrl+C again to exit now`);
+    else if (drains && !isSignalled)
       io.log('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
     else if (drains) io.log('exiting now; run the same command again to continue');
     const isSecond = isSignalled;
@@ -78,6 +80,7 @@ async function main(): Promise<number> {
     forceStop: abort.signal,
     onCommand: (command) => {
       drains = command.drains ?? false;
+      stopNotice = command.stopNotice;
       isController = command.path[0] === 'run';
       // The unit reloads with this signal. It never forces the shutdown, however often it comes.
       if (isController) process.on('SIGHUP', () => stop.abort(new Fault('CANCELLED', 'stopped')));

@@ -10,6 +10,7 @@ import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
 import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
 import { listArchives, showArchive } from './backups/list.ts';
+import { openStackBackup } from './backups/open.ts';
 import { pruneArchives, removeArchives } from './backups/remove.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
 import { listSharedData } from './backups/shared-data.ts';
@@ -171,6 +172,7 @@ export class App {
       extract: expose(ctx, extractArchivedFiles),
       verify: expose(ctx, thenPublish(verifyArchives)),
       drill: expose(ctx, thenPublish(drillStack)),
+      open: expose(ctx, openStackBackup),
       prune: exposeDetailed(ctx, thenPublish(pruneArchives, { force: true })),
       remove: expose(ctx, thenPublish(removeArchives, { force: true })),
       replicas: expose(ctx, listReplicas),

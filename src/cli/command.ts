@@ -144,6 +144,8 @@ export interface Command {
   readonly outputs?: readonly string[];
   /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
   readonly drains?: boolean;
+  /** What a command that drains does at the first signal, if it has no steps that a second run would continue. */
+  readonly stopNotice?: string;
   /** Set for commands that work with `--server`, through `openServices`. All others refuse it. */
   readonly remote?: boolean;
   /** The command's flags that are refused with `--server`. */

@@ -5,6 +5,7 @@ import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { coverage } from './commands/backups/coverage.ts';
 import { extractFiles, listFiles } from './commands/backups/files.ts';
+import { openBackup } from './commands/backups/open.ts';
 import { protect } from './commands/backups/protect.ts';
 import * as backupsRemove from './commands/backups/remove.ts';
 import * as replicas from './commands/backups/replicas.ts';
@@ -110,6 +111,7 @@ export const COMMANDS: readonly Command[] = [
   backups.show,
   listFiles,
   extractFiles,
+  openBackup,
   coverage,
   verifyBackups,
   backups.drill,

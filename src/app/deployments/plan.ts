@@ -27,6 +27,7 @@ import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { listInventory, listUndeclared } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
 import { HeadStart } from './head-start.ts';
@@ -115,7 +116,9 @@ export async function createPlan(
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
   if (node !== undefined) assertNodeKnown(ctx, node, declared, stacks);
   const inventory = listInventory(ctx.deps);
-  const fleetPrunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
+  // A copy such as an opened backup was never in git, and its own process removes it.
+  const prunable = stacks.length > 0 ? [] : inventory.filter((applied) => !isTemporaryStack(ctx.deps.state, applied));
+  const fleetPrunePlan = planPrune(snapshot.fleet, prunable, ctx.deps.settings.pruneLimit);
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
   const policy = { ...MANUAL_POLICY, obeysWindows };
   const { evaluations, held, handovers, unreachable, observable } = await planNodes(ctx, {

@@ -44,13 +44,17 @@ export async function previewPrune(
   const prunePlan =
     names.length > 0
       ? planNamedPrune(snapshot.fleet, inventory, names)
-      : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
+      : planPrune(
+          snapshot.fleet,
+          inventory.filter((applied) => !isTemporaryStack(state, applied)),
+          settings.pruneLimit,
+        );
   for (const stack of names) assertUnblocked(ctx.deps, 'prune', { stack, ignoresJobs: true });
   for (const applied of names.length > 0 ? prunePlan.removable : [])
     if (isTemporaryStack(state, applied))
       throw new Fault(
         'LOCK_HELD',
-        `cannot prune stack ${applied.stack}: it belongs to a restore or a drill, which will remove it`,
+        `cannot prune stack ${applied.stack}: it belongs to a restore, a drill or an opened backup, which will remove it`,
       );
   const unreadable = snapshot.fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
   return {

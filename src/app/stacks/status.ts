@@ -17,7 +17,7 @@ import { listRunningWork } from '../../operations/jobs/running-work.ts';
 import { getProtection, hasWritableMounts, type Protection } from '../../operations/protection/protection.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
-import { toDrillLease } from '../../operations/restore/drill/drill-lease.ts';
+import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 
@@ -57,11 +57,11 @@ export const listStacks = (
   { node }: { readonly node?: string | undefined } = {},
 ): readonly StackSummary[] => summarizeStacks(ctx, listShownStackIds(ctx, node));
 
-/** Omits the copies of a running drill or rehearsal. Those that a killed process left behind are shown. */
+/** Omits the copies of a running drill, rehearsal or opened backup. Those that a killed process left behind are shown. */
 export function listShownStackIds(ctx: OperationContext, node?: string): readonly string[] {
   const copies = ctx.deps.state.archive.activeDrills
     .list()
-    .flatMap(({ stack, names }) => (isLocked(ctx.deps, toDrillLease(getNodeName(stack))) ? names : []));
+    .flatMap((record) => (listCopyLeases(record).some((lease) => isLocked(ctx.deps, lease)) ? record.names : []));
   return listStackIds(ctx, node).filter((name) => !copies.includes(name));
 }
 

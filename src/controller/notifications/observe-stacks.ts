@@ -24,8 +24,10 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
   const { deps } = scope;
   const records = deps.state.stack.health.entries();
   const nowMs = deps.clock.nowMs();
+  // Nobody depends on an opened backup, which may run for hours without being ready.
+  const copies = deps.state.archive.activeDrills.list().flatMap(({ names }) => names);
   for (const [stack, conditions] of deps.store.allConditions()) {
-    if (isPseudoStack(stack)) continue;
+    if (isPseudoStack(stack) || copies.includes(stack)) continue;
     const health = records.get(stack) ?? {};
     const facts: StackFacts = {
       stack,

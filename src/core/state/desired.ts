@@ -188,6 +188,8 @@ export interface Sandbox {
   readonly omitted: readonly string[];
   /** By service, the kinds of that access. */
   readonly lostAccess?: Readonly<Record<string, readonly string[]>>;
+  /** By service, the container's side of the TCP ports that the original publishes. */
+  readonly ports?: Readonly<Record<string, readonly number[]>>;
   /** Maps each copy of a host file to the real path that it is taken from. */
   readonly copiedFiles?: Readonly<Record<string, string>>;
   /** The names that the networks and volumes have in the live stack, by key. */

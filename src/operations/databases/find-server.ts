@@ -2,10 +2,8 @@
 import type { Database } from '../../core/databases/recipe.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { getServiceKey, listLiveTasks, listStackServices } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../context.ts';
-import { observeProjectContainers } from '../runtime/project-containers.ts';
-import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
+import { listRunningContainers } from '../runtime/running-containers.ts';
 import { DatabaseServer } from './server.ts';
 
 export interface LocatedServer {
@@ -21,25 +19,14 @@ export const findServer = async (...input: Parameters<typeof locateServer>): Pro
 /** Like `findServer`, with the server's node. */
 export async function locateServer(
   ctx: OperationContext,
-  { project, swarm: isSwarm }: Desired,
+  desired: Desired,
   database: Database,
   signal: AbortSignal,
 ): Promise<LocatedServer | null> {
-  if (!isSwarm) {
-    const [container, other] = (await observeProjectContainers(ctx, project)).filter(
-      ({ service, state, oneOff }) => service === database.service && state === 'running' && !oneOff,
-    );
-    return container && !other ? { server: new DatabaseServer(ctx.deps, container.id, database, signal), ctx } : null;
-  }
-  const swarm = await ctx.deps.swarm.observe(signal);
-  const [task, other] = listStackServices(swarm, project)
-    .filter((service) => getServiceKey(service, project) === database.service)
-    .flatMap((service) => listLiveTasks(swarm, service))
-    .filter(({ Status }) => Status.State === 'running');
-  const id = task?.Status.ContainerStatus?.ContainerID;
-  if (!task || !id || other) return null;
-  const node = await findNodeContext(ctx, swarm, task.NodeID ?? '', signal, `runs database ${database.service}`);
-  return { server: new DatabaseServer(node.deps, id, database, signal), ctx: node };
+  const [container, other] = await listRunningContainers(ctx, desired, database.service, signal);
+  if (!container || other) return null;
+  const node = await container.findContext(`runs database ${database.service}`);
+  return { server: new DatabaseServer(node.deps, container.id, database, signal), ctx: node };
 }
 
 /** Finds the container of a Swarm task too, which belongs to no Compose project. */

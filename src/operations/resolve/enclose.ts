@@ -1,6 +1,7 @@
 // The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
 
 import { parseProject } from '../../core/compose/project.ts';
+import { listPublishedPorts } from '../../core/opened-backup/ports.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import type { VolumeOwner } from '../../core/state/desired.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
@@ -19,7 +20,8 @@ export async function encloseModel(
 ): Promise<string> {
   const { deps, stack, variant, treeDir } = resolution;
   const { stateDir } = deps.settings;
-  const { copiedFiles, ...standIns } = await planStandIns(resolution, parseProject(model), scratch.root);
+  const project = parseProject(model);
+  const { copiedFiles, ...standIns } = await planStandIns(resolution, project, scratch.root);
   const { text, obstacles, emptyVolumes, ...described } = sandboxProject(model, {
     ...variant,
     standIns,
@@ -51,6 +53,7 @@ export async function encloseModel(
       ],
       ...described,
       copiedFiles,
+      ports: listPublishedPorts(project),
       ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),
     },
   };

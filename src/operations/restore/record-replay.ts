@@ -36,8 +36,9 @@ export function recordBootFailure(
   const service = String(error.data['service']);
   const dump = findDump(manifest, service);
   const isOfLastBackup = state.stack.lastBackups.get(stack)?.archive === archive;
-  // A copy always takes the newest archive. That an older one fails says nothing about the next backup.
-  if (!dump || !(isCopy || isOfLastBackup)) return;
+  const isOpened = state.archive.activeDrills.list().some((copy) => copy.isOpened && copy.archives.includes(archive));
+  // Drills and rehearsals take the newest archive. That an older one fails says nothing about the next backup.
+  if (!dump || !((isCopy && !isOpened) || isOfLastBackup)) return;
   const failure = { dump, reason: redact(error.message), atMs: clock.nowMs(), isOfLastBackup };
   recordFailedReplay(state, { stack, service }, failure);
 }

@@ -231,7 +231,9 @@ function prepare(journal: RestoreJournal): void {
     untilMs: 0,
     service: '',
   });
-  state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
+  // The record of an isolated copy keeps its archive. An archive has only one pin, and can have several copies at a time.
+  if (!plan.made.enclosed)
+    state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
   putSyntheticCommit(state, plan.made);
 }
 

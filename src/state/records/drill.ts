@@ -1,7 +1,7 @@
 // The stored schedules, progress and results of drills.
 import type { Schedule } from '../../core/status/schedule.ts';
 
-/** Stored as `drilling/<id>` before a drill or rehearsal changes anything, and deleted after its cleanup. */
+/** Stored as `drilling/<id>` before a drill, rehearsal or opened backup changes anything, and deleted after its cleanup. */
 export interface ActiveDrillRecord {
   readonly id: string;
   readonly stack: string;
@@ -12,8 +12,10 @@ export interface ActiveDrillRecord {
   readonly names: readonly string[];
   /** The anonymous volumes that their containers had. */
   readonly volumes?: readonly string[];
-  /** The pin that each archive had before the drill, or null if it had none. */
+  /** The pin that each archive had before the drill, or null if it had none. Only earlier versions replaced those pins. */
   readonly pinsBefore: Readonly<Record<string, string | null>>;
+  /** Set for `backups open`, which holds a lease for each of `names` instead of the node's drill lease. */
+  readonly isOpened?: true;
 }
 
 /** The result of a stack's last drill, stored as `last-drill/<stack>`. */

@@ -1,10 +1,10 @@
-// Removes what drills and rehearsals have created, also after a crash.
+// Removes what drills, rehearsals and opened backups have created, also after a crash.
 
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { isAnonymousName } from '../../../core/storage/location.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
-import { runUnderLeases } from '../../../state/lease-scope.ts';
+import { listCurrentLeases, runUnderLeases } from '../../../state/lease-scope.ts';
 import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import type { ActiveDrillRecord } from '../../../state/records/drill.ts';
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
@@ -16,29 +16,29 @@ import type { OperationContext } from '../../context.ts';
 import { removeAbandonedProofs } from '../../databases/proof-containers.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
+import { withGate } from '../../guards/with-stack-run.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { removeDataFolder } from '../retained-data.ts';
 import { listFolderHosts } from '../swarm/folder-nodes.ts';
-import { toDrillLease, withDrillLease } from './drill-lease.ts';
+import { listCopyLeases, withDrillLease } from './drill-lease.ts';
 
 const listActiveDrills = (state: State, node: string): readonly ActiveDrillRecord[] =>
   state.archive.activeDrills.list().filter(({ stack }) => getNodeName(stack) === node);
 
 /**
  * Deletes the stack state of interrupted drills, so that their hooks are not resumed. Call it before resuming other
- * work. It does nothing while a drill is running.
+ * work. It leaves alone the copies that a process still uses.
  */
 export function abandonInterruptedDrills(deps: Dependencies): void {
-  const { state } = deps;
-  for (const node of new Set(state.archive.activeDrills.list().map(({ stack }) => getNodeName(stack)))) {
-    const held = tryAcquireLease(deps, node);
+  const { activeDrills } = deps.state.archive;
+  for (const record of activeDrills.list()) {
+    const held = tryAcquireLeases(deps, record);
     if (held === null) continue;
     try {
       runUnderLeases(held.leases, () => {
-        for (const { names } of listActiveDrills(state, node))
-          for (const name of names) state.clearStack(name, 'reset');
+        for (const name of activeDrills.get(record.id)?.names ?? []) deps.state.clearStack(name, 'reset');
       });
     } finally {
       held.release();
@@ -46,9 +46,9 @@ export function abandonInterruptedDrills(deps: Dependencies): void {
   }
 }
 
-function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
+function tryAcquireLeases(deps: Dependencies, record: ActiveDrillRecord): HeldLeases | null {
   try {
-    return acquireLeases(deps, [toDrillLease(node)], { exclusive: true });
+    return acquireLeases(deps, listCopyLeases(record), { exclusive: true });
   } catch (error) {
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     throw error;
@@ -56,23 +56,47 @@ function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
 }
 
 /**
- * Cleans up after the interrupted drills on the context's node, unless one is running there, and returns their stacks.
- * It also removes the servers in which interrupted backups were replaying a dump.
+ * Cleans up after the interrupted drills and opened backups on the context's node, and returns their stacks. It also
+ * removes the servers in which interrupted backups were replaying a dump.
  */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   await removeAbandonedProofs(ctx, signal);
-  if (listActiveDrills(ctx.deps.state, ctx.node.name).length === 0) return [];
-  const cleaning = withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal));
-  return (await cleaning.catch(ignoreCodes('LOCK_HELD'))) ?? [];
+  // Taking the drill lease only for an opened backup would lock out a drill that starts at this moment.
+  const hasDrills = listActiveDrills(ctx.deps.state, ctx.node.name).some(({ isOpened }) => !isOpened);
+  const cleaning = hasDrills ? withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal)) : null;
+  return (await cleaning?.catch(ignoreCodes('LOCK_HELD'))) ?? cleanUpDrills(ctx, signal, []);
 }
 
-/** The caller must hold the drill lease. It goes on after a failure, and throws the first one at the end. */
-export async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  const records = listActiveDrills(ctx.deps.state, ctx.node.name);
+/**
+ * Removes the copies whose leases the caller holds, and the opened backups whose process has ended. It goes on after a
+ * failure, and throws the first one at the end.
+ */
+export async function cleanUpDrills(
+  ctx: OperationContext,
+  signal: AbortSignal,
+  heldLeases: readonly string[] = listCurrentLeases().flatMap(({ stacks = [] }) => stacks),
+): Promise<readonly string[]> {
+  const { deps } = ctx;
+  const stacks: string[] = [];
   const errors: unknown[] = [];
-  for (const record of records) await cleanUpDrill(ctx, record, signal).catch((error: unknown) => errors.push(error));
+  for (const record of listActiveDrills(deps.state, ctx.node.name)) {
+    const leases = listCopyLeases(record);
+    const cleanUp = async (signal: AbortSignal): Promise<void> => {
+      // The record's own process may have finished since it was listed.
+      if (deps.state.archive.activeDrills.get(record.id) === null) return;
+      await cleanUpDrill(ctx, record, signal);
+      stacks.push(record.stack);
+    };
+    try {
+      if (leases.every((lease) => heldLeases.includes(lease))) await cleanUp(signal);
+      else if (record.isOpened)
+        await withGate(deps, [], { leases, signal, exclusive: true }, cleanUp).catch(ignoreCodes('LOCK_HELD'));
+    } catch (error) {
+      errors.push(error);
+    }
+  }
   if (errors.length > 0) throw errors[0];
-  return records.map(({ stack }) => stack);
+  return stacks;
 }
 
 /** The record is deleted last, so the cleanup can be repeated. */

@@ -1,4 +1,4 @@
-// Restores the newest backups of a stack and its providers as isolated copies, for a drill or a rehearsal.
+// Restores backups of a stack and its providers as isolated copies, for a drill, a rehearsal or `backups open`.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import type { Imitation, Variant } from '../../../core/render/variant.ts';
@@ -55,10 +55,12 @@ export interface Member {
 const listProviders = ({ integrate }: Manifest): Record<string, string> =>
   Object.fromEntries(Object.entries(integrate).map(([plug, { provider }]) => [plug, provider]));
 
+export type ChooseArchive = (stack: string) => Promise<{ readonly id: string } | undefined>;
+
 /**
- * Lists providers first and the stack last, each with its newest backup. `plugs` maps further plugs of the stack to
- * their providers. Throws ARCHIVE_MISSING, because a copy never connects to a live provider. A neighbour without a readable archive
- * is left out.
+ * Lists providers first and the stack last, each with the archive of `choose`, or else its newest backup. `plugs` maps
+ * further plugs of the stack to their providers. Throws ARCHIVE_MISSING, because a copy never connects to a live provider.
+ * A neighbour without a readable archive is left out.
  */
 export async function listMembers(
   deps: Dependencies,
@@ -66,7 +68,8 @@ export async function listMembers(
   onArchive: (archive: string) => void,
   plugs: Readonly<Record<string, string>> = {},
   neighbours: readonly Neighbour[] = [],
-  findOther?: (stack: string) => Promise<{ readonly id: string } | undefined>,
+  findOther?: ChooseArchive,
+  choose?: ChooseArchive,
 ): Promise<readonly Member[]> {
   const { archives } = requireArchiveTools(deps);
   // The store lists the newest archive first.
@@ -76,23 +79,24 @@ export async function listMembers(
   const add = async (name: string, plug: string | null, neighbour?: Neighbour): Promise<void> => {
     if (seen.has(name)) return;
     seen.add(name);
-    const newest =
+    const chosen =
+      (await choose?.(name)) ??
       listed.find((entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup') ??
       (await findOther?.(name));
-    if (!newest)
+    if (!chosen)
       throw new Fault(
         'ARCHIVE_MISSING',
         plug === null
           ? `stack ${name} has no archive; run \`windlass backup ${name}\` first`
           : `plug \`${plug}\` needs stack ${name}, which has no archive; run \`windlass backup ${name}\` first, because a copy never uses a live provider`,
       );
-    if (plug === null) onArchive(newest.id);
-    const { manifest } = await readArchive(archives, newest.id);
+    if (plug === null) onArchive(chosen.id);
+    const { manifest } = await readArchive(archives, chosen.id);
     const edges = [...Object.entries(listProviders(manifest)), ...(plug === null ? Object.entries(plugs) : [])];
     for (const [key, provider] of edges) await add(provider, key, neighbour);
     for (const other of plug === null ? neighbours : [])
       if (other.use !== 'apart') await add(other.stack, '', other).catch(ignoreFault);
-    members.push({ stack: name, archive: newest.id, manifest, neighbour });
+    members.push({ stack: name, archive: chosen.id, manifest, neighbour });
   };
   await add(stack, null);
   return members;
@@ -113,8 +117,12 @@ export async function archiveStatelessNeighbours(
 }
 
 /** The options that connect a copy to the copies of its providers, and to nothing else. */
-export function encloseWith(ctx: OperationContext, providers: Readonly<Record<string, string>>) {
-  const integrate = Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toCopyName(ctx, name)]));
+export function encloseWith(
+  ctx: OperationContext,
+  providers: Readonly<Record<string, string>>,
+  toName = (stack: string) => toCopyName(ctx, stack),
+) {
+  const integrate = Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toName(name)]));
   return { integrate, enclosed: Object.values(integrate).map(getProjectName) };
 }
 
@@ -124,6 +132,8 @@ export interface CopyRequest extends Pick<Variant, 'rehearsal'> {
   readonly members: readonly Member[];
   /** That of the last member. With an update, its copy is kept even if it does not come up. */
   readonly purpose?: CopyPurpose;
+  /** Set for `backups open`, whose copies have other names than those of a drill. */
+  readonly opened?: { readonly toName: (stack: string) => string };
 }
 
 export interface Copies extends StartedCopy {
@@ -131,16 +141,16 @@ export interface Copies extends StartedCopy {
   readonly failures: ReadonlyMap<string, string>;
 }
 
-/** The caller holds the drill lease, and calls `removeCopies` afterwards, also on failure. */
+/** The caller holds the leases of `listCopyLeases`, and calls `removeCopies` afterwards, also on failure. */
 export async function restoreCopies(
   ctx: OperationContext,
   isolatedCtx: OperationContext,
   request: CopyRequest,
   options: CopyOptions,
 ): Promise<Copies> {
-  const { id, members } = request;
+  const { id, members, opened } = request;
   const { state, clock } = ctx.deps;
-  const copies = members.map(({ stack }) => toCopyName(ctx, stack));
+  const copies = members.map(({ stack }) => opened?.toName(stack) ?? toCopyName(ctx, stack));
   // A copy that could not be removed stops only the drills that need its name, with the cause of that failure.
   const isNameTaken = state.archive.activeDrills
     .list()
@@ -154,7 +164,8 @@ export async function restoreCopies(
     startedAtMs: clock.nowMs(),
     archives: members.map(({ archive }) => archive),
     names: copies.flatMap((copy) => [toFirstBootName(copy), copy]),
-    pinsBefore: Object.fromEntries(members.map(({ archive }) => [archive, state.archive.pins.get(archive)])),
+    pinsBefore: {},
+    ...(opened && { isOpened: true }),
   });
   const failures = new Map<string, string>();
   const running: EvaluatedStack[] = [];
@@ -191,13 +202,13 @@ const hasLostImages = ({ state }: Dependencies, { madeAtMs, images }: Manifest):
 async function restoreCopy(
   ctx: OperationContext,
   member: Member,
-  { id, members, rehearsal, purpose = { subjects: [] } }: CopyRequest,
+  { id, members, rehearsal, opened, purpose = { subjects: [] } }: CopyRequest,
   running: readonly EvaluatedStack[],
   { signal, note = () => {}, onTransfer }: CopyOptions,
 ): Promise<StartedCopy> {
   signal.throwIfAborted();
   const { stack, archive, manifest, bulk: parts = [] } = member;
-  const target = toCopyName(ctx, stack);
+  const target = opened?.toName(stack) ?? toCopyName(ctx, stack);
   note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
   const peers = running.filter((other) => other.stack.runtime === manifest.runtime);
   const imitation = {
@@ -206,11 +217,19 @@ async function restoreCopy(
     volumes: listShared(peers, 'volumes'),
     leftOut: [],
   };
-  const sandbox = { ...encloseWith(ctx, listProviders(manifest)), imitation, ...(rehearsal && { rehearsal }) };
+  const sandbox = {
+    ...encloseWith(ctx, listProviders(manifest), opened?.toName),
+    imitation,
+    ...(rehearsal && { rehearsal }),
+  };
   const request = { stack: manifest.stack, target, archive, safety: 'none', parts, ...sandbox } as const;
   const planned = await planRestore(ctx, request, signal).catch((error: unknown) => {
-    if (!(error instanceof Fault && error.code === 'IMAGE_MISSING' && hasLostImages(ctx.deps, manifest))) throw error;
-    note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);
+    if (!(error instanceof Fault && error.code === 'IMAGE_MISSING')) throw error;
+    if (hasLostImages(ctx.deps, manifest))
+      note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);
+    // An opened backup proves nothing, and its data is what matters.
+    else if (opened) note(`an archived image of ${stack} is no longer available, so the copy runs the current ones`);
+    else throw error;
     return planRestore(ctx, { ...request, images: 'current' }, signal);
   });
   if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
@@ -239,7 +258,7 @@ async function restoreCopy(
           ),
       });
       const { evaluated, fault } = started;
-      if (fault && !purpose.update) {
+      if (fault && !purpose.update && !purpose.keepsBroken) {
         const isolated = purpose.onIsolated ? await findIsolatedServices(restoreCtx, first, evaluated, fault) : [];
         if (isolated.length === 0) throw fault;
         purpose.onIsolated?.(isolated);
@@ -281,7 +300,7 @@ export async function removeCopies(ctx: OperationContext, note?: (line: string) 
 }
 
 /** Rejects scratch names that are in use, because the cleanup removes everything under those names. */
-async function assertNamesFree(ctx: OperationContext, copies: readonly string[]): Promise<void> {
+export async function assertNamesFree(ctx: OperationContext, copies: readonly string[]): Promise<void> {
   const live = await readCurrentFleet(ctx);
   const names = new Set<string>();
   for (const scratch of copies) {

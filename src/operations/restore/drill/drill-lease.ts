@@ -2,6 +2,7 @@
 import { Fault } from '../../../core/fault.ts';
 import { formatStackId, getNodeName } from '../../../core/state/stack-id.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
+import type { ActiveDrillRecord } from '../../../state/records/drill.ts';
 import type { OperationContext } from '../../context.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 
@@ -11,6 +12,12 @@ const CLAIM_EXPIRY_MS = 5_000;
 
 /** Each node has its own lease, so that none waits for another. */
 export const toDrillLease = (node: string): string => formatStackId('@drill', node);
+
+export const toOpenLease = (copy: string): string => `${copy}/@open`;
+
+/** The leases that the process of these copies holds for as long as it needs them. */
+export const listCopyLeases = ({ stack, names, isOpened }: ActiveDrillRecord): readonly string[] =>
+  isOpened ? names.map(toOpenLease) : [toDrillLease(getNodeName(stack))];
 
 export interface TurnOptions {
   readonly signal: AbortSignal;

@@ -181,7 +181,10 @@ function recordResult(
 }
 
 /** On a new host only a replica has the backups, and a moved stack has only the archive of its old name. */
-async function findRecoveryArchive(deps: Dependencies, stack: string): Promise<{ readonly id: string } | undefined> {
+export async function findRecoveryArchive(
+  deps: Dependencies,
+  stack: string,
+): Promise<{ readonly id: string } | undefined> {
   const { store, replicas = [] } = requireArchiveTools(deps).archives;
   const listings = await Promise.allSettled([store, ...replicas.map(({ store }) => store)].map((each) => each.list()));
   const listed = listings.flatMap((listing) => (listing.status === 'fulfilled' ? listing.value : []));

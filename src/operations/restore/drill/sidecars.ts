@@ -19,6 +19,8 @@ export interface CopyPurpose {
   readonly subjects: readonly string[];
   /** Only for the stack of a drill. The copy is then kept if it fails because these services need the host. */
   readonly onIsolated?: (services: readonly string[]) => void;
+  /** Only for the stack of an opened backup, whose copy is kept even if some of its services do not come up. */
+  readonly keepsBroken?: boolean;
   /** Only for the stack of a rehearsal. */
   readonly update?: {
     readonly stack: LoadedStack;

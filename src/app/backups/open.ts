@@ -1,0 +1,33 @@
+// Runs an archive beside its live stack, so that someone can read from it.
+import { Fault } from '../../core/fault.ts';
+import { formatDuration } from '../../core/spec/duration.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { type OpenedBackup, type OpenInput, openBackup } from '../../operations/restore/open/open-backup.ts';
+import type { StreamCall } from '../call.ts';
+
+export type { OpenedBackup };
+
+const MIN_DURATION_MS = 1_000;
+const MAX_DURATION_MS = 7 * 86_400_000;
+
+/**
+ * Calls `onItem` once the copy is ready, and returns when it is removed. `stop` closes it. No route may call this: the
+ * copy shows all archived data, and its addresses exist only on this host.
+ */
+export function openStackBackup(
+  ctx: OperationContext,
+  input: OpenInput,
+  { signal, stop, trigger, note, onTransfer, onItem }: StreamCall<OpenedBackup>,
+): Promise<OpenedBackup> {
+  if (input.durationMs < MIN_DURATION_MS || input.durationMs > MAX_DURATION_MS)
+    throw new Fault('USAGE', `cannot keep a backup open for ${formatDuration(input.durationMs)}`, {
+      data: { cure: `give --for a time from ${formatDuration(MIN_DURATION_MS)} to ${formatDuration(MAX_DURATION_MS)}` },
+    });
+  return openBackup(ctx, input, {
+    signal: AbortSignal.any([signal, stop]),
+    trigger,
+    note,
+    onTransfer,
+    onOpened: onItem,
+  });
+}

@@ -1,0 +1,105 @@
+// Gives ports of an opened backup an address on loopback, and follows their containers through restarts.
+import type { Duplex } from 'node:stream';
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { ForwardedPort } from '../../../core/opened-backup/ports.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
+import type { OperationContext } from '../../context.ts';
+import { listRunningContainers } from '../../runtime/running-containers.ts';
+
+export interface OpenedPort {
+  readonly service: string;
+  /** The port in the container. */
+  readonly port: number;
+  /** Such as `127.0.0.1:8080`. */
+  readonly address: string;
+}
+
+function requireRelay({ deps, node }: OperationContext): PortRelay {
+  if (!deps.relay) throw new Fault('ENGINE_UNSUPPORTED', `node ${node.name} cannot relay ports`);
+  return deps.relay;
+}
+
+export class PortForwarder {
+  readonly #ctx: OperationContext;
+  readonly #note: (line: string) => void;
+  readonly #closed = new AbortController();
+  readonly #copy = Promise.withResolvers<Desired>();
+  readonly #listeners: LoopbackListener[] = [];
+  /** By service. */
+  readonly #relays = new Map<string, Promise<ContainerRelay>>();
+
+  constructor(ctx: OperationContext, note: (line: string) => void) {
+    this.#ctx = ctx;
+    this.#note = note;
+  }
+
+  /** Connections wait until `start`. Throws PORT_TAKEN. */
+  async listen({ service, port, localPort }: ForwardedPort): Promise<OpenedPort> {
+    let lastProblem: string | null = null;
+    const listener = await requireRelay(this.#ctx).listen(localPort, async (connection) => {
+      const problem = await this.#forward(service, port, connection);
+      // A browser retries many times, and once is enough to say why it fails.
+      if (problem !== null && problem !== lastProblem && !this.#closed.signal.aborted)
+        this.#note(`cannot reach ${service}:${port}: ${problem}`);
+      lastProblem = problem;
+    });
+    this.#listeners.push(listener);
+    return { service, port, address: listener.address };
+  }
+
+  start(copy: Desired): void {
+    this.#copy.resolve(copy);
+  }
+
+  /** Returns why the service cannot be reached, or null if it can. */
+  findObstacle(service: string): Promise<string | null> {
+    return this.#findRelay(service).then(
+      () => null,
+      (error: unknown) => asFault(error, 'ENGINE_REFUSED').message,
+    );
+  }
+
+  /** Never throws. */
+  async close(): Promise<void> {
+    this.#closed.abort(new Fault('CANCELLED', 'the backup was closed'));
+    for (const listener of this.#listeners.splice(0)) listener.close();
+    await Promise.allSettled([...this.#relays.values()].map(async (relay) => (await relay).close()));
+    this.#relays.clear();
+  }
+
+  /** Returns what went wrong, or null. */
+  async #forward(service: string, port: number, connection: Duplex): Promise<string | null> {
+    try {
+      const isAccepted = await (await this.#findRelay(service)).connect(port, connection);
+      // Unread input would keep the connection from closing.
+      connection.end().resume();
+      return isAccepted ? null : 'nothing listens on that port';
+    } catch (error) {
+      connection.destroy();
+      return asFault(error, 'ENGINE_REFUSED').message;
+    }
+  }
+
+  async #findRelay(service: string): Promise<ContainerRelay> {
+    const copy = await this.#copy.promise;
+    const known = this.#relays.get(service);
+    const relay = await known?.catch(() => null);
+    if (relay && (await relay.isUsable())) return relay;
+    this.#closed.signal.throwIfAborted();
+    // Another connection may have replaced the relay meanwhile.
+    const current = this.#relays.get(service);
+    if (current && current !== known) return current;
+    const replacement = this.#replaceRelay(copy, service, relay);
+    this.#relays.set(service, replacement);
+    return replacement;
+  }
+
+  async #replaceRelay(copy: Desired, service: string, stale?: ContainerRelay | null): Promise<ContainerRelay> {
+    const { signal } = this.#closed;
+    await stale?.close();
+    const [container] = await listRunningContainers(this.#ctx, copy, service, signal);
+    if (!container) throw new Fault('NOT_FOUND', `service ${service} has no running container`);
+    return requireRelay(await container.findContext(`runs service ${service}`)).open(container.id, signal);
+  }
+}
