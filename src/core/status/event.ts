@@ -12,6 +12,7 @@ export type EventReason =
   | 'ArchiveRemoved'
   | 'BackedUp'
   | 'BackupFailed'
+  | 'BackupOpened'
   | 'BackupStands'
   | 'Bootstrapped'
   | 'ControllerBackedUp'

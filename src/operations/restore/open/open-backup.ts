@@ -166,7 +166,7 @@ async function keepOpen(
     signal.throwIfAborted();
     opened = { ...started, untilMs: deps.clock.nowMs() + durationMs };
     const message = `${trigger} opened archive ${opened.archive.slice(0, 12)} as ${copy}`;
-    publishEvent(deps, { stack, level: 'info', reason: 'CommandStarted', message, revision: '' });
+    publishEvent(deps, { stack, level: 'info', reason: 'BackupOpened', message, revision: '' });
     options.onOpened(opened);
     await deps.clock.sleep(durationMs, signal).then(
       () => note('the time limit has passed'),
