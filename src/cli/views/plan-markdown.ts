@@ -5,6 +5,7 @@ import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks } from '../../core/markdown/markdown.ts';
 import { formatPlanMarkdown, mapTexts, type StackReport } from '../../core/markdown/plan.ts';
+import { formatBackupStops } from '../../core/plan/backup-stops.ts';
 import { plural } from '../../core/plural.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Io } from '../io.ts';
@@ -19,8 +20,8 @@ const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
 
 const describeHooks = (view: PlanOutline, stack: string): string[] =>
   (view.hooks.get(stack) ?? []).map(
-    ({ phase, when, actions, stops }) =>
-      `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.${stops ? ` Its backup stops ${stops.join(', ')}.` : ''}`,
+    ({ phase, when, actions, stops, mayKeepRunning }) =>
+      `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.${stops ? ` Its backup ${formatBackupStops(stops, mayKeepRunning)}.` : ''}`,
   );
 
 /** Returns null for a stack that is in sync. */

@@ -9,6 +9,7 @@ import {
 } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import { oneLine } from '../../core/escape-text.ts';
+import { formatBackupStops } from '../../core/plan/backup-stops.ts';
 import { formatField, formatStackDiff } from '../../core/plan/format.ts';
 import { RISK_LABELS, sortRisks } from '../../core/plan/review.ts';
 import { plural } from '../../core/plural.ts';
@@ -151,10 +152,10 @@ export const formatPostponedHandover = ({ predecessor: outgoing, successor, reso
 
 /** Lists the hook phases before and after a change, in execution order. */
 export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanOutline['hooks']['get']>>): string[] =>
-  hooks.flatMap(({ phase, when, actions, stops }) => [
+  hooks.flatMap(({ phase, when, actions, stops, mayKeepRunning }) => [
     `    ${io.paint('cyan', `hook ${phase}`)} ${when} the change`,
     ...actions.map((action, index) => `      ${index + 1}. ${oneLine(action)}`),
-    ...(stops ? [`      ${io.paint('yellow', `the backup stops ${stops.join(', ')}`)}`] : []),
+    ...(stops ? [`      ${io.paint('yellow', `the backup ${formatBackupStops(stops, mayKeepRunning)}`)}`] : []),
   ]);
 
 const formatHooks = (io: Painter, view: PlanOutline, stack: string): string[] =>

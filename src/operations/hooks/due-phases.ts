@@ -85,6 +85,8 @@ export interface HookPreview {
   readonly actions: readonly string[];
   /** The services that the phase's backups stop or pause, as STACK/SERVICE if another stack has them. */
   readonly stops?: readonly string[];
+  /** Those of `stops` that have `quiesce: auto`, and keep running if their data holds still. */
+  readonly mayKeepRunning?: readonly string[];
 }
 
 /** Lists the phases that a deploy would run, in order, omitting those without actions. */

@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import { mapTexts, type PlanReport, type StackReport } from '../../core/markdown/plan.ts';
+import { formatBackupStops } from '../../core/plan/backup-stops.ts';
 import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { isDeclared, listChangedStacks, listDeclared, listOwnedPaths } from '../../core/preview/changed-stacks.ts';
 import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed.ts';
@@ -93,9 +94,9 @@ async function addBackupStops(
 ): Promise<StackReport> {
   if (evaluation.kind !== 'evaluated' || report.outcome !== 'changed') return report;
   if (!previewHooks(evaluation).some(({ actions }) => actions.includes('backup'))) return report;
-  const stops = await listStoppedByBackup(ctx, report.name, signal);
+  const { stops, mayKeepRunning } = await listStoppedByBackup(ctx, report.name, signal);
   return stops.length > 0
-    ? { ...report, notes: [...(report.notes ?? []), `The backup stops ${stops.join(', ')}.`] }
+    ? { ...report, notes: [...(report.notes ?? []), `The backup ${formatBackupStops(stops, mayKeepRunning)}.`] }
     : report;
 }
 

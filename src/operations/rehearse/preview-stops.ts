@@ -26,10 +26,15 @@ export async function previewHooksWithStops(
     (stack) => ctx.deps.state.stack.lastBackups.get(stack) === null,
   );
   const stops: string[] = [];
-  for (const stack of new Set([...(before.actions.includes('backup') ? [update.name] : []), ...unarchived]))
-    for (const service of await listStoppedByBackup(ctx, stack, signal))
-      stops.push(stack === update.name ? service : `${stack}/${service}`);
-  return hooks.map((hook) => (hook === before && stops.length > 0 ? { ...hook, stops } : hook));
+  const mayKeepRunning: string[] = [];
+  for (const stack of new Set([...(before.actions.includes('backup') ? [update.name] : []), ...unarchived])) {
+    const found = await listStoppedByBackup(ctx, stack, signal);
+    const qualify = (service: string): string => (stack === update.name ? service : `${stack}/${service}`);
+    stops.push(...found.stops.map(qualify));
+    mayKeepRunning.push(...found.mayKeepRunning.map(qualify));
+  }
+  const withStops = { ...before, stops, ...(mayKeepRunning.length > 0 && { mayKeepRunning }) };
+  return hooks.map((hook) => (hook === before && stops.length > 0 ? withStops : hook));
 }
 
 /** It reads only the deployed stack, and assumes that each dump succeeds. The backup itself reports why it cannot be planned. */
@@ -37,9 +42,9 @@ export async function listStoppedByBackup(
   ctx: OperationContext,
   name: string,
   signal: AbortSignal,
-): Promise<readonly string[]> {
+): Promise<Required<Pick<HookPreview, 'stops' | 'mayKeepRunning'>>> {
   const applied = ctx.deps.store.applied(name);
-  if (!applied) return [];
+  if (!applied) return { stops: [], mayKeepRunning: [] };
   const plan = async () => {
     const { stack } = await loadStackAtRevision(ctx, applied.revision, name);
     const isCold = dumpsInHooks(stack);
@@ -47,7 +52,7 @@ export async function listStoppedByBackup(
     return { capture, settings: await resolveBackupSettings(ctx, stack, isCold) };
   };
   const next = await plan().catch(ignoreUnresolved);
-  if (!next) return [];
+  if (!next) return { stops: [], mayKeepRunning: [] };
   const { databases } = next.settings;
   const quiesce = getQuiesceSettings(next.settings);
   const writers = next.capture.captured.flatMap(({ services }) => services);
@@ -55,7 +60,8 @@ export async function listStoppedByBackup(
     quiesce[service]
       ? quiesce[service] !== 'none'
       : writers.includes(service) && !databases.some((one) => one.service === service);
-  return applied.desired.services
+  const stops = applied.desired.services
     .map((service) => service.name)
     .filter((service) => applied.roles[service] !== 'completed' && isStopped(service));
+  return { stops, mayKeepRunning: stops.filter((service) => (quiesce[service] ?? quiesce['*']) === 'auto') };
 }
