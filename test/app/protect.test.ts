@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { App } from '../../src/app/app.ts';
 import { checkBackups } from '../../src/app/system/doctor/backup-check.ts';
+import { formatProposal } from '../../src/cli/views/protect.ts';
 import type { Checkout } from '../../src/core/init/checkout.ts';
 import { getBackupSettings } from '../../src/operations/archive/backup-settings.ts';
 import { recordCurrentNeeds } from '../../src/operations/protection/record-needs.ts';
@@ -21,6 +22,7 @@ let world: RestoreWorld;
 let host: string;
 let files: Record<string, string>;
 let settings: string | null;
+let resticProblem: string | null;
 
 beforeEach(() => {
   world = new RestoreWorld();
@@ -28,6 +30,7 @@ beforeEach(() => {
   host = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-host-')));
   for (const folder of ['uploads', 'movies/db', 'nas', 'settings']) mkdirSync(join(host, folder), { recursive: true });
   files = {};
+  resticProblem = 'restic is not installed';
   settings = 'apiVersion: windlass/v1\nkind: Controller   # mine\n';
 });
 afterEach(() => {
@@ -56,7 +59,8 @@ function openApp(redact = world.sim.deps.redact): App {
     layout: { workDir: host, settingsPath: settings && `${host}/settings/windlass.yaml` },
     readSettings: async () => ({ text: settings, config: parse(settings ?? '') }),
   } as Installation;
-  return new App({ ...deps, redact, installation, settings: { ...deps.settings, hostRoots: readRoots() } });
+  const archives = { ...deps.archives!, findResticProblem: async () => resticProblem };
+  return new App({ ...deps, archives, redact, installation, settings: { ...deps.settings, hostRoots: readRoots() } });
 }
 
 async function protect(app = openApp(), stacks: readonly string[] = []) {
@@ -158,7 +162,7 @@ it('keeps what the settings say', async () => {
   const backup = { hostPaths: [`${host}/movies`], volumes: { exclude: ['data'] }, schedule: '0 0 * * 0' };
   await deploy([`${host}/movies:/movies`, 'data:/data'], `safeUpdates: false\nbackup: ${JSON.stringify(backup)}`);
   expect((await protect()).actions).toEqual({ movies: 'back-up', data: 'leave-out' });
-  expect(readStack().backup).toEqual({ ...backup, drill: expect.anything() });
+  expect(readStack().backup).toEqual({ ...backup, drill: expect.anything(), quiesce: 'auto' });
   expect(readStack().safeUpdates).toBe(false);
 });
 
@@ -328,6 +332,63 @@ describe("the fleet's defaults", () => {
   });
 });
 
+describe('large data', () => {
+  beforeEach(() => {
+    world.mover.folderBytes = LARGE_BYTES;
+  });
+
+  it('stays with tar without restic, and gets restic once it is installed', async () => {
+    await deploy([`${host}/uploads:/uploads`]);
+    const withTar = await protect();
+    expect(readStack().backup).not.toHaveProperty('restic');
+    expect(formatProposal(withTar)).toContain('about 3.8 GiB instead of 26.0 GiB');
+    expect(formatProposal(withTar)).toContain('shop: web, only if the data keeps changing, for about 1s');
+    resticProblem = null;
+    const withRestic = await protect();
+    expect(readStack().backup).toMatchObject({ restic: ['**'], quiesce: 'auto', bulk: [`${host}/uploads`] });
+    expect(parse(files['fleet.yaml']!).defaults.backup).toMatchObject({ restic: ['**'], quiesce: 'auto' });
+    expect(withRestic.store.expectedBytes).toBe(withTar.stacks[0]?.forecast.totalBytesWithRestic);
+    await commit();
+    expect((await protect()).changes).toEqual([]);
+  });
+
+  it('keeps the choices that the settings have made', async () => {
+    resticProblem = null;
+    await deploy([`${host}/uploads:/uploads`], 'backup: { restic: [], bulk: [], quiesce: { web: stop } }');
+    const { stacks } = await protect();
+    expect(readStack().backup).toMatchObject({ restic: [], bulk: [], quiesce: { web: 'stop', '*': 'auto' } });
+    expect(stacks[0]?.forecast).toMatchObject({ usesRestic: false, stop: { when: 'always' } });
+  });
+
+  it('expects a stop at each backup on ZFS', async () => {
+    world.mounted.set(`${host}/uploads`, { id: 'tank', path: '', freeBytes: 0, fileSystem: 'zfs' });
+    await deploy([`${host}/uploads:/uploads`]);
+    expect((await protect()).stacks[0]?.forecast.stop?.when).toBe('always');
+  });
+
+  it.each<[string, string[], string[] | undefined]>([
+    ['uploads beside a program', ['index.php', 'wp-content/uploads/a.jpg'], ['/wp-content/uploads']],
+    ["users' files beside a database", ['app.db', 'data/anna/a.pdf'], ['/data']],
+    ['only photos', ['2026/a.heic', '2026/b.mov'], ['']],
+    ['unknown files', ['data/objects/ab12', 'app.ini'], undefined],
+  ])('is rehearsed without its bulk if it has %s', async (_name, paths, bulk) => {
+    for (const path of paths) {
+      mkdirSync(dirname(join(host, 'site', path)), { recursive: true });
+      writeFileSync(join(host, 'site', path), '');
+    }
+    await deploy([`${host}/site:/site`]);
+    await protect();
+    expect(readStack().backup.bulk).toEqual(bulk?.map((path) => `${host}/site${path}`));
+  });
+
+  it('has no bulk while it is small', async () => {
+    world.mover.folderBytes = 1000;
+    await deploy([`${host}/uploads:/uploads`]);
+    await protect();
+    expect(readStack().backup).not.toHaveProperty('bulk');
+  });
+});
+
 it('edits the file of several copies once', async () => {
   world.addNode('attic');
   await deploy(['data:/data'], 'nodes: [local, attic]');
@@ -359,8 +420,8 @@ it('compares the free space with one backup, and with all that retention keeps',
   await deploy([`${host}/uploads:/uploads`]);
   for (const [freeBytes, verdict] of [
     [999, 'too-small'],
-    [17_999, 'tight'],
-    [18_000, 'enough'],
+    [12_999, 'tight'],
+    [13_000, 'enough'],
     [null, 'unknown'],
   ] as const) {
     vi.spyOn(world.archives, 'freeBytes').mockResolvedValue(freeBytes);

@@ -2,7 +2,7 @@
 import { listDatabases } from '../../core/databases/declared.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
-import { type BackupConfig, isOptedOut, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { isOptedOut, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -11,13 +11,15 @@ import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import type { Call } from '../call.ts';
 import { planWithDumps } from './report-stack.ts';
-import { readFleetDefault, readStackFile } from './stack-file.ts';
+import { readBackupDefaults, readStackFile } from './stack-file.ts';
 import { surveyServers } from './survey-servers.ts';
 
 export interface FirstBackup {
   readonly stack: string;
   /** The services that the backup stops or pauses. */
   readonly stops: readonly string[];
+  /** Whether they are stopped only if their data keeps changing. */
+  readonly isStopAvoidable: boolean;
   readonly hasDrill: boolean;
 }
 
@@ -57,13 +59,18 @@ async function planFirstBackup(
   const app = loadBackupSpec(declared);
   const { backup = null, databases } = checkout ? readStackFile(checkout, declared).document : declared;
   const own = mergeBackupSettings(app, backup);
-  const defaults = checkout && (readFleetDefault(checkout, 'backup') as BackupConfig | undefined);
+  const defaults = checkout && readBackupDefaults(checkout);
   const proposed = own.schedule ? own : mergeBackupSettings(app, { ...defaults, ...backup });
   if (isOptedOut(app, backup) || proposed.schedule === undefined) return null;
   const next = await planNextBackup(ctx, declared.name, { purpose: 'backup', proposed }, signal);
   const wanted = listDatabases({ layout: declared.layout, databases });
   const servers = await surveyServers(next, await next.subject.resolved.project(signal), wanted, signal);
-  const { captured, dumped, stops } = planWithDumps(ctx, next, servers, wanted);
+  const { captured, dumped, stops, autos } = planWithDumps(ctx, next, servers, wanted);
   if (captured.length + dumped.length === 0) return null;
-  return { stack: declared.name, stops, hasDrill: proposed.drill !== undefined };
+  return {
+    stack: declared.name,
+    stops,
+    isStopAvoidable: autos.length === stops.length,
+    hasDrill: proposed.drill !== undefined,
+  };
 }

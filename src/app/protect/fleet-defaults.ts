@@ -1,6 +1,8 @@
 // Proposes the backup defaults of fleet.yaml, so that a stack which is added later is backed up too.
 import type { Checkout } from '../../core/init/checkout.ts';
+import { getAt } from '../../core/json.ts';
 import { DEFAULT_ROUTINE } from '../../core/protect/propose-routine.ts';
+import { listSavingDefaults } from '../../core/protect/propose-savings.ts';
 import type { FileEdit, ProtectReport } from '../../core/protect/report.ts';
 import { editYaml, type YamlEdit } from '../../core/spec/edit-yaml.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
@@ -14,15 +16,23 @@ export interface FleetProposal {
 }
 
 /** `unscheduled` are the stacks that have archives and get no schedule of their own. Throws EDIT_REFUSED. */
-export function proposeFleetDefaults(checkout: Checkout, unscheduled: readonly string[]): FleetProposal {
-  if (readFleetDefault(checkout, 'backup') !== undefined) return { files: [], suggestions: [] };
+export function proposeFleetDefaults(
+  checkout: Checkout,
+  unscheduled: readonly string[],
+  hasRestic: boolean,
+): FleetProposal {
+  const present = readFleetDefault(checkout, 'backup');
   const path = !checkout.exists('fleet.yaml') && checkout.exists('fleet.yml') ? 'fleet.yml' : 'fleet.yaml';
-  if (unscheduled.length > 0) {
+  if (present === undefined && unscheduled.length > 0) {
     const message = `set \`defaults.backup.schedule\` to back up new stacks; retention may then remove old archives of ${formatNameList(unscheduled)}`;
     return { files: [], suggestions: [{ path, message }] };
   }
+  const wanted = { ...(present === undefined && DEFAULT_ROUTINE), ...listSavingDefaults(hasRestic) };
+  const edits = Object.entries(wanted).flatMap(([key, value]) =>
+    getAt(present, [key]) === undefined ? { path: ['defaults', 'backup', key], value } : [],
+  );
+  if (edits.length === 0) return { files: [], suggestions: [] };
   const before = readEditableText(checkout, path);
-  const edits = Object.entries(DEFAULT_ROUTINE).map(([key, value]) => ({ path: ['defaults', 'backup', key], value }));
   const after = editYaml(path, before ?? EMPTY_FLEET, edits);
   requireValid('Fleet', path, after);
   return { files: [{ path, before, after, edits }], suggestions: [] };

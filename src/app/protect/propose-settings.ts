@@ -8,6 +8,7 @@ import {
   type PlaceContext,
 } from '../../core/protect/decide-place.ts';
 import { proposeRoutine } from '../../core/protect/propose-routine.ts';
+import { proposeSavings } from '../../core/protect/propose-savings.ts';
 import { isLarge } from '../../core/protect/subfolders.ts';
 import { formatSourceGlob } from '../../core/spec/backup-selection.ts';
 import type { YamlEdit } from '../../core/spec/edit-yaml.ts';
@@ -30,6 +31,7 @@ export interface FileSurvey {
   readonly stacks: readonly Survey[];
   readonly hasArchives: boolean;
   readonly hasSettingsFile: boolean;
+  readonly hasRestic: boolean;
   /** What the checkout's fleet.yaml sets. */
   readonly setsSafeUpdates: boolean;
   readonly backupDefaults: BackupConfig | undefined;
@@ -81,13 +83,15 @@ export function proposeSettings(survey: FileSurvey): Proposal {
   const volumes = unlisted.flatMap(({ type, location }) => (type === 'external-volume' ? location.name : []));
   // `settings` lacks a drill that is switched off.
   const own = { ...(!declared.inheritsBackupSchedule && declared.backup), ...settings, ...document.backup };
+  const inherited = own.schedule === undefined ? survey.backupDefaults : undefined;
+  const savings = { settings: { ...inherited, ...own }, written: document.backup, held, hasRestic: survey.hasRestic };
   const routine =
     held.length === 0
       ? { edits: [], suggestions: [] }
       : proposeRoutine({
           file: path,
           settings: own,
-          inherited: own.schedule === undefined ? survey.backupDefaults : undefined,
+          inherited,
           hooks: { ...declared.hooks, ...document.hooks },
           hasArchives,
           setsSafeUpdates: survey.setsSafeUpdates || (document.safeUpdates ?? declared.safeUpdates) !== undefined,
@@ -117,6 +121,7 @@ export function proposeSettings(survey: FileSurvey): Proposal {
       ),
       ...parts.edits,
       ...routine.edits,
+      ...(held.length === 0 ? [] : proposeSavings(savings)),
     ],
   };
 }

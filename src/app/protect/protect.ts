@@ -4,7 +4,8 @@ import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
-import type { FileChange, FileEdit, ProtectReport, StackReport, StoreRoom } from '../../core/protect/report.ts';
+import { judgeRoom } from '../../core/protect/judge-room.ts';
+import type { FileChange, FileEdit, ProtectReport, StackReport } from '../../core/protect/report.ts';
 import { editYaml, type YamlEdit } from '../../core/spec/edit-yaml.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -13,14 +14,13 @@ import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { isInInventory, listInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Call, Detailed } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { type FleetProposal, proposeFleetDefaults } from './fleet-defaults.ts';
 import { extendList, type FileSurvey, type Proposal, proposeSettings } from './propose-settings.ts';
-import { isBackedUp, reportStack } from './report-stack.ts';
+import { reportStack } from './report-stack.ts';
 import { sharePlaces } from './share-places.ts';
 import { EMPTY_STACK, locateStackFile, requireValid } from './stack-file.ts';
 import {
@@ -57,7 +57,8 @@ export async function proposeProtection(
     .sort();
   if (names.length === 0) throw new Fault('NOT_FOUND', 'no stack is deployed yet; run `windlass apply` first');
   const declared = (await readCurrentFleet(ctx))?.fleet.stacks ?? new Map<string, LoadedStack>();
-  const { store } = requireArchiveTools(ctx.deps).archives;
+  const backend = requireArchiveTools(ctx.deps).archives;
+  const { store } = backend;
   const archives = await store.list();
   // The copies of a stack share its file, so none of them is decided without the others.
   const groups = [
@@ -66,7 +67,8 @@ export async function proposeProtection(
     ).values(),
   ].filter((copies) => selected.length === 0 || copies.some((name) => selected.includes(name)));
   note(`measuring the data of ${plural(groups.flat().length, 'stack')}`);
-  const run = { ctx, checkout, archives, signal, deployed: await readDeployed(ctx, checkout, names, declared, signal) };
+  const deployed = await readDeployed(ctx, checkout, names, declared, signal);
+  const run = { ctx, checkout, archives, signal, deployed, resticProblem: await backend.findResticProblem?.(signal) };
   const skipped: ProtectReport['skipped'][number][] = [];
   async function forEachFile<T, Result>(
     items: readonly T[],
@@ -112,11 +114,13 @@ export async function proposeProtection(
     ...fleet.files,
     ...proposed,
   ].filter(({ edits }) => edits.length > 0);
+  const complete = archives.filter((entry) => !('partial' in entry));
   return {
     result: {
       stacks,
       skipped: skipped.sort((a, b) => (a.stack < b.stack ? -1 : 1)),
-      store: judgeRoom(stacks, archives, await store.freeBytes().catch(ignoreFault)),
+      store: judgeRoom(stacks, (stack) => countArchives(complete, stack), await store.freeBytes().catch(ignoreFault)),
+      resticProblem: run.resticProblem ?? null,
       changes: files.map(toChange),
       suggestions: [
         ...proposed.flatMap(({ path, suggestions }) => suggestions.map((message) => ({ path, message }))),
@@ -127,14 +131,14 @@ export async function proposeProtection(
   };
 }
 
-async function proposeFile({ ctx, signal }: Run, survey: FileSurvey): Promise<ProposedFile> {
+async function proposeFile(run: Run, survey: FileSurvey): Promise<ProposedFile> {
   const { file, backupDefaults } = survey;
   const proposal = proposeSettings(survey);
   const after = editYaml(file.path, file.text ?? EMPTY_STACK, proposal.edits);
   const document = requireValid('Stack', file.path, after);
   const reports: StackReport[] = [];
   for (const stack of survey.stacks)
-    reports.push(await reportStack(ctx, stack, proposal, { document, backupDefaults }, signal));
+    reports.push(await reportStack(run, stack, proposal, { document, backupDefaults }));
   return { ...proposal, path: file.path, before: file.text, after, document, reports };
 }
 
@@ -153,7 +157,7 @@ function proposeDefaults(
     return !isScheduled && hasOwnArchives ? name : [];
   });
   try {
-    return proposeFleetDefaults(run.checkout, unscheduled);
+    return proposeFleetDefaults(run.checkout, unscheduled, run.resticProblem === null);
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
     const message = `set \`defaults.backup.schedule\` to back up new stacks; ${error.message}`;
@@ -181,24 +185,3 @@ const toChange = ({ path, edits }: EditedFile): FileChange => ({
   path,
   settings: Object.fromEntries(edits.map((edit) => [edit.path.join('.'), edit.value])),
 });
-
-function judgeRoom(
-  stacks: readonly StackReport[],
-  archives: readonly ArchiveStoreEntry[],
-  freeBytes: number | null,
-): StoreRoom {
-  let [backupBytes, retainedBytes] = [0, 0];
-  const complete = archives.filter((entry) => !('partial' in entry));
-  for (const { stack, sizeBytes, keptArchives } of stacks) {
-    backupBytes += sizeBytes;
-    // Retention runs after a backup, so one more archive must fit.
-    retainedBytes += sizeBytes * (1 + Math.max(0, (keptArchives ?? 0) - countArchives(complete, stack)));
-  }
-  const unmeasuredPlaces = stacks
-    .flatMap(({ places }) => places)
-    .filter((place) => isBackedUp(place) && place.sizeBytes === null).length;
-  const room = { freeBytes, backupBytes, retainedBytes, unmeasuredPlaces };
-  if (freeBytes !== null && freeBytes < retainedBytes)
-    return { ...room, verdict: freeBytes < backupBytes ? 'too-small' : 'tight' };
-  return { ...room, verdict: freeBytes === null || unmeasuredPlaces > 0 ? 'unknown' : 'enough' };
-}

@@ -3,6 +3,7 @@ import { type DeclaredDatabase, listDatabases } from '../../core/databases/decla
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
 import type { Part, Place } from '../../core/protect/decide-place.ts';
+import { isBackedUp } from '../../core/protect/judge-room.ts';
 import { countKeptArchives } from '../../core/protect/propose-routine.ts';
 import type { PlaceReport, StackReport } from '../../core/protect/report.ts';
 import { formatSourceGlob, listExcludedPaths } from '../../core/spec/backup-selection.ts';
@@ -14,18 +15,21 @@ import { listServices } from '../../operations/backup/capture/live-mounts.ts';
 import { type NextBackup, planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
+import { forecastBackups } from './forecast.ts';
 import type { FileSurvey, Proposal, Survey } from './propose-settings.ts';
 import type { Server } from './survey-servers.ts';
+import type { Run } from './survey-stacks.ts';
 
 /** `document` has the proposed settings. */
 export async function reportStack(
-  ctx: OperationContext,
+  run: Run,
   { declared, places, servers }: Survey,
   { decisions, roots }: Proposal,
   { document, backupDefaults }: { readonly document: Stack } & Pick<FileSurvey, 'backupDefaults'>,
-  signal: AbortSignal,
 ): Promise<StackReport> {
-  const proposed = mergeBackupSettings(loadBackupSpec(declared), document.backup ?? null);
+  const { ctx, signal } = run;
+  const own = mergeBackupSettings(loadBackupSpec(declared), document.backup ?? null);
+  const proposed = own.schedule ? own : { ...backupDefaults, ...own };
   const next = await planNextBackup(
     ctx.forStack(declared.name).withHostRoots(roots),
     declared.name,
@@ -33,7 +37,7 @@ export async function reportStack(
     signal,
   );
   const databases = listDatabases({ layout: declared.layout, databases: document.databases });
-  const { locations, dumped, stops } = planWithDumps(ctx, next, servers, databases);
+  const { locations, dumped, stops, autos } = planWithDumps(ctx, next, servers, databases);
 
   function describe(place: Place): PlaceReport {
     const { type, kind, sizeBytes, source, obstacle } = place;
@@ -92,26 +96,32 @@ export async function reportStack(
   };
   const parts = places.map(listParts);
   const rows = described.map((row, index) => ({ ...row, sizeBytes: subtractParts(row.sizeBytes, parts[index]!) }));
-  const isHeld = (place: Place | undefined): boolean => place !== undefined && isBackedUp(rows[places.indexOf(place)]!);
-  // A folder's size includes the mounts inside it, so one of those counts only where its fate differs.
-  const sizes = places.map((place) => {
-    const own = rows[places.indexOf(place)]!.sizeBytes;
-    const outer = places.filter(({ source }) => isStrictlyWithin(place.source, source));
-    const parent = outer.toSorted((a, b) => b.source.length - a.source.length)[0];
-    return (Number(isHeld(place)) - Number(isHeld(parent) && parent?.sizeBytes !== null)) * (own ?? 0);
+  const findParent = (place: Place): Place | undefined =>
+    places
+      .filter(({ source }) => isStrictlyWithin(place.source, source))
+      .toSorted((a, b) => b.source.length - a.source.length)[0];
+  const stopped = rows.some(isBackedUp) ? stops : [];
+  // A folder's size includes the mounts inside it, each of which has its own fate and kind.
+  const held = places.flatMap((place, index) => {
+    const row = rows[index]!;
+    const inner = rows.filter((_, other) => findParent(places[other]!) === place);
+    const innerBytes = inner.reduce((sum, { sizeBytes }) => sum + (sizeBytes ?? 0), 0);
+    return isBackedUp(row)
+      ? { place, action: row.action, sizeBytes: Math.max(0, (row.sizeBytes ?? 0) - innerBytes) }
+      : [];
   });
+  const services = new Map(stopped.map((service) => [service, autos.includes(service)]));
   return {
     stack: declared.name,
     places: rows.flatMap((row, index) => [
       row,
       ...parts[index]!.map((part) => describePart(row, places[index]!, part)),
     ]),
-    stops: rows.some(isBackedUp) ? stops : [],
-    sizeBytes: Math.max(
-      0,
-      sizes.reduce((sum, size) => sum + size, 0),
-    ),
-    keptArchives: countKeptArchives(proposed.keep ?? (proposed.schedule ? undefined : backupDefaults?.keep)),
+    stops: stopped,
+    sizeBytes: held.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    keptArchives: countKeptArchives(proposed.keep),
+    forecast: await forecastBackups(run, { stack: declared.name, settings: proposed, held, services }),
+    bulk: proposed.bulk ?? [],
   };
 }
 
@@ -139,7 +149,8 @@ export function planWithDumps(
     },
   );
   const stops = [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service));
-  return { captured, locations, dumped, stops };
+  const autos = stops.filter((service) => modes.get(service) === 'auto');
+  return { captured, locations, dumped, stops, autos };
 }
 
 const describePart = (
@@ -157,5 +168,3 @@ const subtractParts = (totalBytes: number | null, parts: readonly Part[]): numbe
     (rest, { sizeBytes }) => (rest === null || sizeBytes === null ? null : Math.max(0, rest - sizeBytes)),
     totalBytes,
   );
-
-export const isBackedUp = ({ action }: PlaceReport): boolean => action === 'back-up' || action === 'dump';

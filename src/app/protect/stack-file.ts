@@ -2,6 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
 import { getAt } from '../../core/json.ts';
+import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import type { DocumentByKind } from '../../core/spec/kinds/registry.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -58,6 +59,13 @@ export function requireValid<Kind extends 'Stack' | 'Fleet' | 'Controller'>(
 
 export const readFleetDefault = (checkout: Checkout, key: string): unknown =>
   readKey(checkout, 'fleet.yaml', ['defaults', key]) ?? readKey(checkout, 'fleet.yml', ['defaults', key]);
+
+/** An invalid fleet.yaml gives no stack any defaults. */
+export function readBackupDefaults(checkout: Checkout): BackupConfig | undefined {
+  const path = checkout.exists('fleet.yaml') ? 'fleet.yaml' : 'fleet.yml';
+  const text = checkout.read(path);
+  return typeof text === 'string' ? checkText('Fleet', path, text).value?.defaults?.backup : undefined;
+}
 
 function readKey(checkout: Checkout, path: string, keys: readonly string[]): unknown {
   const text = checkout.read(path);

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Verdict } from '../../core/archive/coverage.ts';
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import {
   classifyPlace,
@@ -29,13 +29,16 @@ import { createLinkResolver } from '../../operations/backup/capture/resolve-link
 import type { OperationContext } from '../../operations/context.ts';
 import { locateVolumes } from '../../operations/runtime/swarm/locate-volumes.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
-import { type Mixture, sampleFiles, surveyMixture } from './survey-contents.ts';
+import { surveyBulk } from './survey-bulk.ts';
+import { type FolderReader, type Mixture, sampleFiles, surveyMixture } from './survey-contents.ts';
 
 const MEASURE_TIMEOUT_MS = 60_000;
 /** The size of what is left out decides little, and a library can take hours to measure. */
 const GLANCE_TIMEOUT_MS = 10_000;
 /** Volume plugins, and the FUSE file systems that are not local pools such as mergerfs. */
 const REMOTE_STORAGE = /nfs|cifs|sshfs|rclone|s3fs|gluster|davfs/;
+/** The file systems on which `quiesce: auto` trusts a scan. */
+const SHOWS_CHANGES = /^(?:ext[234]|xfs|btrfs|f2fs)$/;
 
 export interface SurveyInput {
   readonly next: NextBackup;
@@ -109,7 +112,7 @@ async function surveyPlace(
   const address = locateData(next, data, node.name);
   const known: Place = {
     ...{ type, location, source, verdict, realPath: source, kind: guess, isExpendable: isDispensable(guess) },
-    ...{ sizeBytes: null, needsRoot: true, obstacle: null, valuables: [], parts: [] },
+    ...{ sizeBytes: null, needsRoot: true, obstacle: null, valuables: [], parts: [], bulk: [], showsChanges: true },
     // Data whose Swarm node is not known can be the same as no other.
     address: holder instanceof Fault ? { kind: 'path', node: node.name, path: '' } : address,
     isWritable: data.mounts.some(({ isWritable }) => isWritable),
@@ -123,7 +126,7 @@ async function surveyPlace(
   if (known.kind === 'system') return known;
   if (holder instanceof Fault) return { ...known, obstacle: holder.message };
   try {
-    const { read, isShare, folder } = await locate(onNode, data);
+    const { read, isShare, folder, fileSystem } = await locate(onNode, data);
     const realPath = read.kind === 'volume' ? source : read.path;
     if (type === 'host-path' && classifyPlace({ ...signs, name: realPath }) === 'system')
       return { ...known, realPath, kind: 'system', isExpendable: true };
@@ -159,7 +162,9 @@ async function surveyPlace(
     const exclude = [...(data.capture?.exclude ?? []), ...place.parts.map(({ path }) => escapeTarGlob(path))];
     const unreadable = isWanted && (await deps.payloads?.findReadObstacle?.(read, { signal, exclude }));
     const obstacle = unreadable ? `${unreadable}; run Windlass as root, or set \`archives.helperImage\`` : null;
-    return { ...place, sizeBytes, isExpendable, obstacle };
+    const bulk = isWanted && read.kind !== 'file' ? await findBulk(onNode, folder, { ...place, sizeBytes }) : [];
+    const showsChanges = !isShare && (fileSystem === '' || SHOWS_CHANGES.test(fileSystem));
+    return { ...place, sizeBytes, isExpendable, obstacle, bulk, showsChanges };
   } catch (error) {
     if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
     return { ...known, obstacle: error.message };
@@ -186,30 +191,39 @@ const isListed = (settings: BackupConfig, { type, source, location }: DataLocati
   (type === 'external-volume' && (settings.externalVolumes ?? []).includes(location.name)) ||
   (type !== 'host-path' && matchesAnyGlob(settings.volumes?.include ?? [], location));
 
-async function locate(
-  { next: { capture }, deps, signal }: OnNode,
-  { source }: DataLocation,
-): Promise<{ readonly read: PayloadSource; readonly isShare: boolean; readonly folder: string | undefined }> {
+interface Storage {
+  readonly read: PayloadSource;
+  readonly isShare: boolean;
+  readonly folder: string | undefined;
+  /** Empty if it is not known. */
+  readonly fileSystem: string;
+}
+
+async function locate({ next: { capture }, deps, signal }: OnNode, { source }: DataLocation): Promise<Storage> {
   const paths = await getNodePaths(deps);
-  const isOnShare = async (folder: string): Promise<boolean> => {
-    const type = (await deps.payloads?.findDisk({ folder }, signal))?.fileSystem ?? '';
-    return isNetworkFileSystem(type) || REMOTE_STORAGE.test(type);
-  };
+  const findFileSystem = async (location: 'volumes' | { readonly folder: string }): Promise<string> =>
+    (await deps.payloads?.findDisk(location, signal))?.fileSystem ?? '';
+  const isRemote = (type: string): boolean => isNetworkFileSystem(type) || REMOTE_STORAGE.test(type);
   if (!source.startsWith('/')) {
     const facts = capture.volumes.find(({ name }) => name === source)?.facts;
     const { share, device } = readBacking(facts?.driver, facts?.driverOpts) ?? {};
     // `inspect` has a time limit, so it finds a share that hangs before anything waits for it.
-    const isBound = device !== undefined && (await paths.inspect(device)) !== null && (await isOnShare(device));
-    const isShare = share !== undefined || isBound || REMOTE_STORAGE.test(facts?.driver ?? '');
-    return { read: { kind: 'volume', name: source }, isShare, folder: device ?? (facts?.mountpoint || undefined) };
+    const isBound = device !== undefined && (await paths.inspect(device)) !== null;
+    const fileSystem = await findFileSystem(isBound ? { folder: device } : 'volumes');
+    const isShare =
+      share !== undefined || (isBound && isRemote(fileSystem)) || REMOTE_STORAGE.test(facts?.driver ?? '');
+    const folder = device ?? (facts?.mountpoint || undefined);
+    return { read: { kind: 'volume', name: source }, isShare, folder, fileSystem };
   }
   const info = await paths.inspect(source);
   if (!info)
     throw new Fault('PAYLOAD_MISSING', `${source} does not exist, or is not mounted into the controller's container`);
   const path = info.realPath;
+  const fileSystem = await findFileSystem({ folder: path });
   return {
     read: { kind: info.kind === 'file' ? 'file' : 'folder', path, within: dirname(path) },
-    isShare: await isOnShare(path),
+    isShare: isRemote(fileSystem),
+    fileSystem,
     folder: info.kind === 'file' ? undefined : path,
   };
 }
@@ -235,10 +249,7 @@ async function findMixture(
   folder: string,
 ): Promise<Mixture | null> {
   if (kind !== 'media' && kind !== 'downloads' && kind !== 'share') return null;
-  const reader = {
-    paths: await getNodePaths(onNode.deps),
-    measure: (path: string) => measure(onNode, { kind: 'folder', path, within: dirname(path) }, GLANCE_TIMEOUT_MS),
-  };
+  const reader = await openReader(onNode);
   const named = [name, ...uses.map(({ target }) => target)].map((path) => findNamedKind(basename(path)));
   // The name on the host counts first: `/srv/media:/movies` may hold more than films.
   const [first = 'folders'] = named.filter((found) => found !== null);
@@ -246,6 +257,20 @@ async function findMixture(
   return surveyMixture(reader, folder, kind === 'share' || first !== 'folders' ? kind : null).catch((error: unknown) =>
     error instanceof Fault && error.code === 'HOST_FILE_UNREADABLE' ? null : Promise.reject(error),
   );
+}
+
+const openReader = async (onNode: OnNode): Promise<FolderReader> => ({
+  paths: await getNodePaths(onNode.deps),
+  measure: (path) => measure(onNode, { kind: 'folder', path, within: dirname(path) }, GLANCE_TIMEOUT_MS),
+});
+
+/** Bulk folders only save time, so a place whose files cannot be listed has none. */
+async function findBulk(onNode: OnNode, folder: string | undefined, place: Place): Promise<Place['bulk']> {
+  const found = await surveyBulk(await openReader(onNode), folder, place).catch(ignoreFault);
+  onNode.signal.throwIfAborted();
+  const isLeftOut = (path: string): boolean =>
+    [...place.excludedPaths, ...place.parts.map((part) => part.path)].some((other) => isWithin(path, other));
+  return (found ?? []).filter(({ path }) => onNode.deps.redact(path) === path && !isLeftOut(path));
 }
 
 async function measure({ deps, signal }: OnNode, read: PayloadSource, timeoutMs: number): Promise<number | null> {

@@ -7,7 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
 import type { Claim } from '../../core/protect/assign-owners.ts';
 import { classifyPlace, isDispensable } from '../../core/protect/classify.ts';
-import { type BackupConfig, isOptedOut as hasNoSchedule, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import { isOptedOut as hasNoSchedule, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listWriters } from '../../operations/backup/capture/live-mounts.ts';
@@ -20,7 +20,7 @@ import { isExcludedPath } from '../../operations/restore/switch/excluded-paths.t
 import { listFleetMounts } from '../../operations/storage/fleet-mounts.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { FileSurvey, Survey } from './propose-settings.ts';
-import { readFleetDefault, readStackFile, type StackFile } from './stack-file.ts';
+import { readBackupDefaults, readFleetDefault, readStackFile, type StackFile } from './stack-file.ts';
 import { locateData, readSigns, surveyPlaces } from './survey-places.ts';
 import { surveyServers } from './survey-servers.ts';
 
@@ -40,6 +40,8 @@ export interface Run {
   readonly checkout: Checkout;
   readonly deployed: ReadonlyMap<string, Deployed | Fault>;
   readonly archives: readonly ArchiveStoreEntry[];
+  /** Null if restic can be used, and undefined if the archive stores cannot tell. */
+  readonly resticProblem: string | null | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -111,8 +113,9 @@ export async function surveyFile(run: Run, names: readonly string[]): Promise<Fi
     stacks,
     hasArchives: names.some((name) => hasArchives(run, name)),
     hasSettingsFile: Boolean(run.ctx.deps.installation?.layout.settingsPath),
+    hasRestic: run.resticProblem === null,
     setsSafeUpdates: readFleetDefault(run.checkout, 'safeUpdates') !== undefined,
-    backupDefaults: readFleetDefault(run.checkout, 'backup') as BackupConfig | undefined,
+    backupDefaults: readBackupDefaults(run.checkout),
   };
 }
 

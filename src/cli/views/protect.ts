@@ -2,9 +2,9 @@
 import { isAbsolute } from 'node:path';
 import { oneLine } from '../../core/escape-text.ts';
 import { isMap } from '../../core/json.ts';
-import { plural } from '../../core/plural.ts';
-import type { FileChange, PlaceReport, ProtectReport, StoreRoom } from '../../core/protect/report.ts';
+import type { FileChange, PlaceReport, ProtectReport } from '../../core/protect/report.ts';
 import { formatSize } from '../../core/size.ts';
+import { formatSpace, listStops } from './protect-costs.ts';
 import { formatTable } from './table.ts';
 
 const MAX_COLUMN_WIDTH = 48;
@@ -17,24 +17,29 @@ const ACTIONS = {
   uncovered: ['NOT COVERED', 'NOT COVERED'],
 } as const;
 
-const ROOM: Record<StoreRoom['verdict'], string> = {
-  enough: 'The store has room',
-  tight: 'The store may fill up, so lower `backup.keep` or use restic',
-  'too-small': 'The store has NO ROOM, so enlarge it or leave more out before you commit',
-  unknown: 'Whether the store has room is unknown',
-};
+const EXIT_SAVERS =
+  'A service that saves only when it exits, such as Redis without `appendonly`, needs `quiesce: { SERVICE: stop }`.';
 
-export function formatProposal({ stacks, skipped, store, changes, suggestions }: ProtectReport): string {
+export function formatProposal(report: ProtectReport): string {
+  const { stacks, skipped, changes, suggestions } = report;
   const places = stacks.flatMap(({ stack, places }) => places.map((place) => ({ stack, ...place })));
   const isOmitted = ({ action, owner }: PlaceReport): boolean => action === 'leave-out' && owner === undefined;
   const [omitted, others] = [places.filter(isOmitted), places.filter((row) => !isOmitted(row))];
-  const stops = stacks.flatMap(({ stack, stops }) => (stops.length > 0 ? `${stack}: ${stops.join(', ')}` : []));
+  const addsAuto = changes.some(({ settings }) =>
+    Object.keys(settings).some((key) => key.startsWith('backup.quiesce')),
+  );
+  const stops = formatSection('A backup stops:', listStops(stacks));
+  const bulk = stacks.flatMap(({ stack, bulk }) => (bulk.length > 0 ? `${stack}: ${bulk.join(', ')}` : []));
   return [
     formatPlaces(others),
     omitted.length > 0 ? `No backup holds these, so check that you can do without them:\n${formatPlaces(omitted)}` : '',
     ...(places.length > 0
-      ? [formatSection('A backup stops:', stops) || 'A backup stops no service.', formatRoom(store)]
+      ? [
+          stops === '' ? 'A backup stops no service.' : stops + (addsAuto ? `\n${EXIT_SAVERS}` : ''),
+          formatSpace(report),
+        ]
       : []),
+    formatSection('Rehearsals leave out these large folders, and drills check a sample of them:', bulk),
     formatSection('Changes:', changes.flatMap(formatChange)),
     formatSection(
       'Left to you, because it reduces what is kept:',
@@ -72,12 +77,6 @@ const formatAction = ({ action, isNew, reason, owner }: PlaceReport): string =>
 
 const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : [title, ...lines.map(oneLine)].join('\n  ');
-
-function formatRoom({ verdict, freeBytes, backupBytes, retainedBytes, unmeasuredPlaces }: StoreRoom): string {
-  const free = freeBytes === null ? 'it does not report its free space' : `${formatSize(freeBytes)} free`;
-  const unmeasured = unmeasuredPlaces > 0 ? ` ${plural(unmeasuredPlaces, 'place')} could not be measured.` : '';
-  return `${ROOM[verdict]}: ${free}.\nBefore compression, one backup of each stack takes ${formatSize(backupBytes)}, and retention up to ${formatSize(retainedBytes)}.${unmeasured}`;
-}
 
 function formatChange({ path, settings }: FileChange): readonly string[] {
   if (isAbsolute(path))

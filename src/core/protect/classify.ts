@@ -90,6 +90,7 @@ const MEDIA_FILE = /\.(?:mkv|avi|flac|m4b|srt|nfo)$/i;
 /** Films and albums come with pictures and booklets, so these count only where there are no others. */
 const OWN_FILE = /\.(?:jpe?g|heic|png|tiff?|dng|cr[23]|nef|arw|pdf|docx?|xlsx?|od[ts])$/i;
 const PLAYABLE_FILE = /\.(?:mp[34g]|m4[av]|ogg|opus|wav|webm|wmv|ts|iso|epub|cb[rz])$/i;
+const CAMERA_FILE = /\.(?:mov|webp|avif|gif|xmp)$/i;
 const ARTWORK = /(?:^|[/-])(?:poster|fanart|folder|cover|banner|backdrop|landscape|logo|thumb)\d*\.(?:jpe?g|png)$/i;
 
 /** Whether most of these files are of the types that only libraries have. A phone or camera writes none of them. */
@@ -103,6 +104,11 @@ export const holdsOwnFiles = (files: readonly string[]): boolean =>
   files.some((file) => DATABASE_FILE.test(file)) ||
   (files.some((file) => OWN_FILE.test(file) && !ARTWORK.test(file)) &&
     !files.some((file) => MEDIA_FILE.test(file) || PLAYABLE_FILE.test(file)));
+
+/** Whether nearly all of these files are photos, videos or documents, and so no program or settings. */
+export const holdsOnlyUploads = (files: readonly string[]): boolean =>
+  files.filter((file) => [OWN_FILE, PLAYABLE_FILE, MEDIA_FILE, CAMERA_FILE].some((type) => type.test(file))).length >
+  files.length * 0.9;
 
 /** What a folder's name alone suggests. `folders` is a name such as `media`, which may hold anything. */
 export function findNamedKind(name: string): DataKind | 'folders' | null {

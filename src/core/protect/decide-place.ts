@@ -16,6 +16,12 @@ export interface Part {
   readonly owner?: string;
 }
 
+/** A large folder of uploads, which a rehearsal can do without. `path` is empty for the place itself. */
+export interface BulkFolder {
+  readonly path: string;
+  readonly sizeBytes: number | null;
+}
+
 export interface Place {
   readonly type: MountCoverage['type'];
   readonly location: BackupDataSource;
@@ -37,6 +43,9 @@ export interface Place {
   /** The subfolders and files that make a library worth a backup. */
   readonly valuables: readonly string[];
   readonly parts: readonly Part[];
+  readonly bulk: readonly BulkFolder[];
+  /** False on a file system such as NFS or ZFS, where a scan does not prove that nothing has changed. */
+  readonly showsChanges: boolean;
   /** The paths inside it that the settings already exclude. */
   readonly excludedPaths: readonly string[];
   /** Set if it belongs to another stack. `isUndecided` means that `protect` has yet to be run for that stack. */

@@ -19,15 +19,47 @@ export interface PlaceReport {
   readonly reason: string | null;
 }
 
+/** Before compression. */
+export interface SpaceEstimate {
+  /** What all archives take once retention is full. */
+  readonly totalBytes: number;
+  /** The part of it that is not in the store yet. */
+  readonly remainingBytes: number;
+  /** What the next backup adds. */
+  readonly nextBytes: number;
+}
+
+export interface ExpectedStop {
+  /** `likely` means that the data kept changing during the last backup. */
+  readonly when: 'always' | 'likely' | 'if-data-changes';
+  /** How long the copy takes while the services are down. Their shutdown and start come on top. */
+  readonly copyMs: number;
+}
+
+/** What the stack's backups are expected to cost. */
+export interface Forecast {
+  /** How many archives retention keeps under the schedule. Without `keep`, those of a year. */
+  readonly archives: number;
+  readonly space: SpaceEstimate;
+  readonly usesRestic: boolean;
+  /** What all archives would take if restic stored all of the data. */
+  readonly totalBytesWithRestic: number;
+  /** Null if a backup stops nothing. */
+  readonly stop: ExpectedStop | null;
+}
+
 export interface StackReport {
   readonly stack: string;
   readonly places: readonly PlaceReport[];
-  /** The services that a backup stops or pauses. */
+  /** The services that a backup stops or pauses, or may have to. */
   readonly stops: readonly string[];
   /** The measured data of one backup, before compression. */
   readonly sizeBytes: number;
   /** The most archives that retention keeps, or null if it keeps all. */
   readonly keptArchives: number | null;
+  readonly forecast: Forecast;
+  /** The entries of `backup.bulk`, which rehearsals leave out. */
+  readonly bulk: readonly string[];
 }
 
 export interface StoreRoom {
@@ -36,6 +68,8 @@ export interface StoreRoom {
   readonly backupBytes: number;
   /** What the archives that are still to come take, if all data changes between two backups. */
   readonly retainedBytes: number;
+  /** What those archives are expected to take, since restic stores only changes. The verdict follows this. */
+  readonly expectedBytes: number;
   readonly unmeasuredPlaces: number;
   readonly verdict: 'enough' | 'tight' | 'too-small' | 'unknown';
 }
@@ -52,6 +86,8 @@ export interface ProtectReport {
   /** The stacks that could not be examined, and whose settings stay as they are. */
   readonly skipped: readonly { readonly stack: string; readonly code: string; readonly message: string }[];
   readonly store: StoreRoom;
+  /** Why restic cannot be used on this host, or null. */
+  readonly resticProblem: string | null;
   readonly changes: readonly FileChange[];
   /** Proposals that would reduce coverage or retention. They are never written. */
   readonly suggestions: readonly { readonly path: string; readonly message: string }[];

@@ -41,9 +41,9 @@ export function isIncludedInBackup(backup: BackupConfig | null, source: BackupDa
 export const listExcludedPaths = (backup: BackupConfig | null, source: BackupDataSource): readonly string[] =>
   Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (matchesSource(glob, source) ? paths : []));
 
-/** Whether the data is stored in the restic repository. */
+/** Whether the data is stored in the restic repository. A bare `**` also covers paths with a leading dot. */
 export const isForRestic = (settings: Pick<BackupConfig, 'restic'>, source: BackupDataSource): boolean =>
-  (settings.restic ?? []).some((glob) => matchesSource(glob, source));
+  (settings.restic ?? []).some((glob) => glob === '**' || matchesSource(glob, source));
 
 /**
  * Lists the folders of a volume or mounted folder that `backup.bulk` names, where '' is its root. An entry is a glob,

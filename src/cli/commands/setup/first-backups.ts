@@ -44,8 +44,9 @@ export function describeFirstBackups(backups: readonly FirstBackup[], { draft }:
   const copies = draft.config.archives?.replicas?.length ? ' and copy them off-site' : '';
   return [
     `take the first backups${copies}; --no-backup leaves them to their schedules`,
-    ...backups.map(({ stack, stops, hasDrill }) => {
-      const downtime = stops.length > 0 ? `stops ${stops.join(', ')} for the backup` : 'stops no service';
+    ...backups.map(({ stack, stops, isStopAvoidable, hasDrill }) => {
+      const condition = isStopAvoidable ? ' if it has to' : '';
+      const downtime = stops.length > 0 ? `stops ${stops.join(', ')} for the backup${condition}` : 'stops no service';
       return `  ${stack}: ${downtime}${hasDrill ? ', and drills a restore on a copy' : ''}`;
     }),
   ];

@@ -1,0 +1,76 @@
+// Works out what a stack's backups will cost under the proposed settings: space in the store, and downtime.
+import { readManifest } from '../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { ignoreFault } from '../../core/fault.ts';
+import type { Place } from '../../core/protect/decide-place.ts';
+import { type DataShare, estimateHistory, estimateSpace, estimateStop } from '../../core/protect/estimate-backup.ts';
+import type { Forecast, PlaceReport } from '../../core/protect/report.ts';
+import { isForRestic } from '../../core/spec/backup-selection.ts';
+import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
+import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
+import { countArchives, type Run } from './survey-stacks.ts';
+
+export interface HeldPlace {
+  readonly place: Place;
+  readonly action: PlaceReport['action'];
+  /** Without the mounts inside it that are counted by themselves, and the parts that are left out. */
+  readonly sizeBytes: number;
+}
+
+export interface ForecastInput {
+  readonly stack: string;
+  /** With the fleet's defaults, if the stack inherits them. */
+  readonly settings: BackupConfig;
+  readonly held: readonly HeldPlace[];
+  /** The services that the backup may stop, with true for those that have `quiesce: auto`. */
+  readonly services: ReadonlyMap<string, boolean>;
+}
+
+export async function forecastBackups(run: Run, { stack, settings, held, services }: ForecastInput): Promise<Forecast> {
+  const { ctx, archives, resticProblem } = run;
+  const last = await readLastPayloads(run, stack);
+  const complete = archives.filter((entry) => !('partial' in entry));
+  const stored = { count: countArchives(complete, stack), isLastInRestic: last.some(({ restic }) => restic) };
+  const history = estimateHistory(
+    settings.schedule === 'never' ? undefined : settings.schedule,
+    settings.keep,
+    ctx.deps.clock.nowMs(),
+  );
+  const shares = held.flatMap((entry) =>
+    toShares(entry, !resticProblem && isForRestic(settings, entry.place.location)),
+  );
+  const allInRestic = shares.map((share) => ({ ...share, isInRestic: true }));
+  return {
+    archives: history.archives,
+    space: estimateSpace(shares, history, stored),
+    usesRestic: shares.some(({ isInRestic }) => isInRestic),
+    totalBytesWithRestic: estimateSpace(allInRestic, history, stored).totalBytes,
+    stop: estimateStop({ services, shares, keptChanging: last.some(({ keptChanging }) => keptChanging) }),
+  };
+}
+
+/** An unreadable archive only makes the estimate that of a first backup. */
+async function readLastPayloads({ ctx, archives }: Run, stack: string): Promise<readonly PayloadRecord[]> {
+  const last = archives.find(
+    (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
+  );
+  if (!last) return [];
+  const parsed = await requireArchiveTools(ctx.deps)
+    .archives.store.manifest(last.id)
+    .then(({ bytes }) => readManifest(bytes))
+    .catch(ignoreFault);
+  return parsed?.kind === 'archive' ? parsed.manifest.payloads : [];
+}
+
+function toShares({ place, action, sizeBytes }: HeldPlace, isInRestic: boolean): readonly DataShare[] {
+  const facts = { isInRestic, isDumped: action === 'dump', showsChanges: place.showsChanges };
+  if (facts.isDumped) return [{ ...facts, kind: 'database', sizeBytes }];
+  const bulkBytes = Math.min(
+    sizeBytes,
+    place.bulk.reduce((sum, folder) => sum + (folder.sizeBytes ?? 0), 0),
+  );
+  return [
+    { ...facts, kind: 'library', sizeBytes: bulkBytes },
+    { ...facts, kind: place.kind === 'database' ? 'database' : 'files', sizeBytes: sizeBytes - bulkBytes },
+  ];
+}
