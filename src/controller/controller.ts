@@ -267,9 +267,10 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      ...((archives?.replicas ?? []).length > 0
-        ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
-        : []),
+      // A copy under an upload limit can take days, and must not keep the other replicas waiting.
+      ...(archives?.replicas ?? []).map(({ name }) =>
+        poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue(name)),
+      ),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
       ...(deps.installation ? [poll(clock, SELF_BACKUP_CHECK_MS, signal, () => this.#selfBackup.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),

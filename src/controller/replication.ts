@@ -37,10 +37,10 @@ export class Replication {
     this.#options = options;
   }
 
-  /** Replicates to each replica that is due. Never throws. */
-  async runDue(): Promise<void> {
+  /** Replicates to each replica that is due, or only to the named one. Never throws. */
+  async runDue(only?: string): Promise<void> {
     const { deps, log, signal } = this.#options;
-    const replicas = deps.archives?.replicas ?? [];
+    const replicas = (deps.archives?.replicas ?? []).filter(({ name }) => only === undefined || name === only);
     if (!deps.archives || replicas.length === 0 || signal.aborted) return;
     try {
       const listed = await deps.archives.store.list();
