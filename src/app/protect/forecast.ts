@@ -27,7 +27,7 @@ export interface ForecastInput {
 }
 
 export async function forecastBackups(run: Run, { stack, settings, held, services }: ForecastInput): Promise<Forecast> {
-  const { ctx, archives, resticProblem } = run;
+  const { ctx, archives } = run;
   const last = await readLastPayloads(run, stack);
   const complete = archives.filter((entry) => !('partial' in entry));
   const stored = { count: countArchives(complete, stack), isLastInRestic: last.some(({ restic }) => restic) };
@@ -36,9 +36,7 @@ export async function forecastBackups(run: Run, { stack, settings, held, service
     settings.keep,
     ctx.deps.clock.nowMs(),
   );
-  const shares = held.flatMap((entry) =>
-    toShares(entry, !resticProblem && isForRestic(settings, entry.place.location)),
-  );
+  const shares = held.flatMap((entry) => toShares(entry, isForRestic(settings, entry.place.location)));
   const allInRestic = shares.map((share) => ({ ...share, isInRestic: true }));
   return {
     archives: history.archives,

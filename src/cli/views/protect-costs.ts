@@ -4,6 +4,7 @@ import { plural } from '../../core/plural.ts';
 import { DAILY_CHANGE, UNLIMITED_DAYS } from '../../core/protect/estimate-backup.ts';
 import type { ExpectedStop, ProtectReport, StackReport, StoreRoom } from '../../core/protect/report.ts';
 import { formatSize } from '../../core/size.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import { formatTable } from './table.ts';
 
@@ -67,8 +68,11 @@ function describeMissingRestic(problem: string, stacks: readonly StackReport[]):
     formatSize(stacks.reduce((total, { forecast }) => total + measure(forecast), 0));
   const [now, then] = [sum(({ space }) => space.totalBytes), sum(({ totalBytesWithRestic }) => totalBytesWithRestic)];
   const saving = now === then ? '' : ` With restic, the archives would need about ${then} instead of ${now}.`;
+  const failing = stacks.flatMap(({ stack, forecast }) => (forecast.usesRestic ? stack : []));
   return [
-    `Backups use tar, which stores and uploads unchanged files again, because ${problem}.${saving}`,
+    failing.length > 0
+      ? `The backups of ${formatNameList(failing)} will FAIL, because they use restic, and ${problem}.`
+      : `Backups use tar, which stores and uploads unchanged files again, because ${problem}.${saving}`,
     `To change that, ${INSTALL_RESTIC}, and run \`windlass protect\` again.`,
   ];
 }

@@ -17,6 +17,7 @@ const BackupDefaults = Type.Object(
   {
     schedule: scheduleOf('back up'),
     quiesce: Type.Optional(AutoQuiesce),
+    restic: BackupSettings.properties.restic,
     keep: BackupSettings.properties.keep,
     drill: BackupSettings.properties.drill,
   },
