@@ -1,5 +1,6 @@
 // Backs up a stack to restic and restores it, through the CLI on a real engine. It covers deduplication, a killed
 // backup, an outdated restic and a damaged pack.
+
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dep
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
@@ -245,14 +247,16 @@ describe('a stack with data in restic', () => {
     expect([code, out + err]).toEqual([1, expect.stringMatching(/damaged/)]);
   });
 
-  it('reports REPOSITORY_REFUSED when no repository is configured', async () => {
+  it('uses a repository inside the store when none is configured', async () => {
     const without = await openDependencies({
       stateDir: join(fleet.dir, 'state'),
       source: { name: 'main', url: fleet.bare, ref: 'main' },
     });
     try {
-      const work = backup(new OperationContext(without), STACK, { signal: never, isNested: true });
-      await expect(work).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });
+      const { archive } = await backup(new OperationContext(without), STACK, { signal: never, isNested: true });
+      const { manifest } = await readArchive(without.archives!, archive);
+      expect(manifest.version).toBe(8);
+      expect(manifest.payloads.map(({ restic }) => restic?.node)).toContain('local');
     } finally {
       await without.close();
     }

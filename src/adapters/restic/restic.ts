@@ -2,6 +2,7 @@
 // success, and restic's own statistics are not relied on. restic reads the password file itself, so the password never
 // enters this process.
 import { hostname as hostName } from 'node:os';
+import { STREAM_FILE } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { cleanEnvironment, type Programs, type StreamedChild, waitForDrain } from '../process/run.ts';
 import {
@@ -19,8 +20,6 @@ import {
 } from './output.ts';
 
 const MIN_RESTIC_VERSION = [0, 18] as const;
-/** The snapshot of a stream contains exactly this file. */
-const PAYLOAD_FILE = 'payload.tar';
 const TAG = 'windlass';
 const CALL_TIMEOUT_MS = 120_000;
 const STALL_TIMEOUT_MS = 300_000;
@@ -191,8 +190,8 @@ export class Restic {
     const lines = this.#parseJsonLines(result.stdout);
     const nodes = lines.filter((message) => getField(message, 'message_type') === 'node');
     const sizeBytes = getField(nodes[0], 'size');
-    if (nodes.length !== 1 || getField(nodes[0], 'path') !== `/${PAYLOAD_FILE}` || typeof sizeBytes !== 'number')
-      throw this.#unexpectedOutputFault(`snapshot ${id} does not consist of a single ${PAYLOAD_FILE}`);
+    if (nodes.length !== 1 || getField(nodes[0], 'path') !== `/${STREAM_FILE}` || typeof sizeBytes !== 'number')
+      throw this.#unexpectedOutputFault(`snapshot ${id} does not consist of a single ${STREAM_FILE}`);
     return sizeBytes;
   }
 
@@ -208,7 +207,7 @@ export class Restic {
     const { signal } = options;
     const tags = [TAG, ...options.tags].join(',');
     const child = await this.#spawn(
-      ['backup', '--stdin', '--stdin-filename', PAYLOAD_FILE, '--host', TAG, '--tag', tags, '--json', '--quiet'],
+      ['backup', '--stdin', '--stdin-filename', STREAM_FILE, '--host', TAG, '--tag', tags, '--json', '--quiet'],
       signal,
       options.onStart,
     );
@@ -241,7 +240,7 @@ export class Restic {
   }
 
   /** Streams a file, or a folder as a tar. By default that is the payload file, whose digest the caller must verify. */
-  dump(snapshot: string, signal: AbortSignal | undefined, path = `/${PAYLOAD_FILE}`): AsyncGenerator<Buffer> {
+  dump(snapshot: string, signal: AbortSignal | undefined, path = `/${STREAM_FILE}`): AsyncGenerator<Buffer> {
     return this.#stream(['dump', '--no-lock', requireSnapshotId(snapshot), path], snapshot, signal);
   }
 

@@ -2,8 +2,11 @@
 
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
+import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { ArchiveCatalog, type ListedArchive } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { TREE_ROOT } from '../../ports/trees.ts';
 import type { Detailed } from '../call.ts';
 
 export interface StoreInput {
@@ -23,11 +26,25 @@ export interface ShowArchiveInput extends StoreInput {
 
 export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
 
+/** Where restic alone finds a payload. The repository has no password. */
+export interface SnapshotDescription {
+  readonly kind: string;
+  readonly name: string;
+  /** The value for restic's `-r`, or null if the store is encrypted with age. */
+  readonly repository: string | null;
+  /** The snapshot's ID in that repository. */
+  readonly snapshot: string;
+  /** The file in the snapshot, or the folder if it ends in a slash. */
+  readonly path: string;
+}
+
 export interface ArchiveDescription {
   readonly id: string;
   readonly signedBy: string;
   /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
   readonly partial?: true;
+  /** The payloads that were found in the store's own restic repositories. Absent if there are none. */
+  readonly snapshots?: readonly SnapshotDescription[];
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
@@ -51,5 +68,21 @@ export async function showArchive(
       ? markPartial(read.manifest)
       : ((await catalog.list()).find(({ listed }) => listed.id === read.id) ?? {});
   const manifest = allFiles && read.kind === 'archive' ? await catalog.listPackedFiles(read.manifest) : read.manifest;
-  return { result: { id: read.id, signedBy, ...(partial ? { partial } : {}), manifest }, details: read };
+  const snapshots = read.kind === 'archive' ? await locateSnapshots(catalog, read.manifest.payloads) : [];
+  const result = { id: read.id, signedBy, ...(partial ? { partial } : {}), ...(snapshots.length > 0 && { snapshots }) };
+  return { result: { ...result, manifest }, details: read };
+}
+
+/** The manifest is still shown if a repository cannot be read. */
+async function locateSnapshots(
+  { storeToRead }: ArchiveCatalog,
+  payloads: readonly PayloadRecord[],
+): Promise<readonly SnapshotDescription[]> {
+  const snapshots: SnapshotDescription[] = [];
+  for (const { kind, name, format, restic } of payloads.filter(isNodePayload)) {
+    const address = await storeToRead.trees?.locate(restic).catch(ignoreFault);
+    const path = format === 'restic' ? `${TREE_ROOT}/` : `/${STREAM_FILE}`;
+    if (address) snapshots.push({ kind, name, ...address, path });
+  }
+  return snapshots;
 }

@@ -16,7 +16,7 @@ export type ArchiveVerification = ArchiveIntegrity | UnreadableArchive;
 
 export async function verifyArchives(
   ctx: OperationContext,
-  { store, ids }: StoreInput & { readonly ids: readonly string[] },
+  { store, ids, isFull }: StoreInput & { readonly ids: readonly string[]; readonly isFull?: boolean },
   { signal, onItem }: StreamCall<ArchiveVerification>,
 ): Promise<void> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
@@ -32,7 +32,9 @@ export async function verifyArchives(
   for (const target of targets)
     onItem(
       typeof target === 'string'
-        ? await catalog.verify(target, signal).catch((error: unknown) => toUnreadableArchive(error, target, signal))
+        ? await catalog
+            .verify(target, signal, isFull)
+            .catch((error: unknown) => toUnreadableArchive(error, target, signal))
         : target,
     );
 }

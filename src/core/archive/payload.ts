@@ -1,5 +1,8 @@
 // The manifest record of one backed-up volume, directory, file or database dump.
 
+/** The only file in the restic snapshot of a tar or a dump. */
+export const STREAM_FILE = 'payload.tar';
+
 /** The restic snapshot that holds one payload. */
 export interface ResticLocation {
   /** All three IDs have the full 64 hex digits, because a short ID can become ambiguous. */

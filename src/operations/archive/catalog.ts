@@ -172,9 +172,9 @@ export class ArchiveCatalog {
    * Checks every digest and records the result. Throws if the archive is intact but cannot be restored, or if it cannot
    * find out which archives share a damaged blob.
    */
-  async verify(id: string, signal: AbortSignal): Promise<ArchiveIntegrity> {
+  async verify(id: string, signal: AbortSignal, isFull = false): Promise<ArchiveIntegrity> {
     await this.show(id);
-    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica);
+    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica, isFull);
     if (verification.wrong.length > 0) return verification;
     const { state, clock } = this.#deps;
     const verifiedIds = [id, ...(await this.#listGroupMembers(id))];

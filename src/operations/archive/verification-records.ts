@@ -33,8 +33,11 @@ export async function verifyAndRecord(
   id: string,
   signal: AbortSignal,
   replica?: string,
+  isFull = false,
 ): Promise<ArchiveIntegrity> {
-  const integrity = await store.verify(id, signal);
+  // A sample could miss the damage that was found before, and must not clear its mark.
+  const depth = isFull || findDamage(state, id, replica) !== null ? 'full' : 'sample';
+  const integrity = await store.verify(id, signal, depth);
   if (integrity.wrong.length === 0) clearDamage(state, id, replica);
   else await markAffectedArchives(state, store, id, integrity.wrong, clock.nowMs(), replica);
   return integrity;

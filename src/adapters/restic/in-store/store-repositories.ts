@@ -117,13 +117,8 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     return snapshot === null ? null : { repository: this.#options.formatAddress(node), snapshot };
   }
 
-  async withTree<T>(payload: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T> {
-    const { repository, snapshot, node, release } = await this.#hold(payload.restic, signal);
-    try {
-      return await work({ files: repository.options.files, snapshot, node });
-    } finally {
-      release();
-    }
+  withTree<T>({ restic }: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T> {
+    return this.#use(restic, signal, ({ options: { files } }, snapshot, node) => work({ files, snapshot, node }));
   }
 
   read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array> {
@@ -155,11 +150,11 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   async #use<T>(
     location: ResticLocation | undefined,
     signal: AbortSignal | undefined,
-    work: (repository: NodeRepository, snapshot: string) => Promise<T>,
+    work: (repository: NodeRepository, snapshot: string, node: string) => Promise<T>,
   ): Promise<T> {
-    const { repository, snapshot, release } = await this.#hold(location, signal);
+    const { repository, snapshot, node, release } = await this.#hold(location, signal);
     try {
-      return await work(repository, snapshot);
+      return await work(repository, snapshot, node);
     } catch (error) {
       throw await noteDamage(repository, error);
     } finally {

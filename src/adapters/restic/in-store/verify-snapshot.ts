@@ -26,7 +26,9 @@ export async function verifySnapshot(
   signal: AbortSignal | undefined,
 ): Promise<SnapshotCheck> {
   const { records, options } = repository;
-  if (blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES) {
+  const isLarge = blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES;
+  // While the repository is known to be damaged, a sample proves nothing.
+  if (isLarge && !(await records.read('flag', 'damaged'))) {
     if (depth === 'quick') return { sizeBytes: 0, isSample: true };
     const storedBytes = (await options.files.list('data/')).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     const sampleBytes = Math.max(MIN_SAMPLE_BYTES, blob.sizeBytes * SAMPLE_SHARE);

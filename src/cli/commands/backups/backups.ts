@@ -13,6 +13,7 @@ import { type Command, type CommandContext, type Flag, textFlag } from '../../co
 import { EXIT } from '../../exit-codes.ts';
 import { findPublishedArchives, PUBLISHED_FLAG } from '../../published.ts';
 import { withTransferLine } from '../../transfer-line.ts';
+import { formatSnapshots } from '../../views/archive-snapshots.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
 
@@ -212,8 +213,9 @@ export const show: Command = {
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
         ...manifest.payloads.map(
           (payload) =>
-            `payload    ${payload.kind} ${payload.name}: ${payload.kind === 'dump' ? '' : `${payload.entries.count} entries, `}${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
+            `payload    ${payload.kind} ${payload.name}: ${payload.kind === 'dump' ? '' : `${payload.entries.count} entries, `}${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}${payload.heldStill ? ', held still' : payload.keptChanging ? ', writers stopped' : ''}`,
         ),
+        ...formatSnapshots(read.id, result.snapshots ?? []),
         ...(manifest.databases ?? []).map(
           ({ service, kind, version, tables }) =>
             `database   ${service}: ${kind} ${version}, ${describeTables(tables)}`,

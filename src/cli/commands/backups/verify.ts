@@ -11,11 +11,12 @@ import { STORE_FLAG } from './backups.ts';
 export const verify: Command = {
   path: ['backups', 'verify'],
   summary: 'check the integrity of archives',
-  details: 'Reads each archive in full and checks its signature and every digest.',
+  details:
+    'Checks the signature and the digests of each archive. Of a large volume or folder in restic, it checks the structure and reads a sample, which changes with each run.',
   usage: 'ID…',
   example: 'windlass backups verify 4be1c2d0c7f1',
   arity: [1, 100],
-  flags: { store: STORE_FLAG },
+  flags: { store: STORE_FLAG, full: { type: 'boolean', help: 'read all data instead of a sample' } },
   async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
     const results: ArchiveVerification[] = [];
@@ -24,7 +25,8 @@ export const verify: Command = {
       if (!json) for (const line of formatVerification(result)) io.print(line);
     };
     try {
-      await app.backups.verify({ store: textFlag(flags, 'store'), ids: args }, { ...call, onItem });
+      const input = { store: textFlag(flags, 'store'), ids: args, isFull: flags['full'] === true };
+      await app.backups.verify(input, { ...call, onItem });
     } finally {
       // A cancelled run reports what it has verified. A usage error prints no result.
       if (json && (results.length > 0 || call.signal.aborted)) io.json(results);
@@ -41,6 +43,10 @@ function formatVerification(result: ArchiveVerification): readonly string[] {
       `  help: ${result.fault.help}`,
     ];
   if (result.wrong.length === 0)
-    return [`${name}: ok, ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)}`];
+    return [
+      result.sampled
+        ? `${name}: ok in a sample of ${formatSize(result.sizeBytes)}; --full reads all data`
+        : `${name}: ok, ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)}`,
+    ];
   return [`${name}: damaged`, ...result.wrong.map((problem) => `  ${problem.kind} ${problem.digest}: ${problem.what}`)];
 }

@@ -241,7 +241,7 @@ export const BackupSettings = Type.Object(
       Type.Array(VolumeGlob, {
         maxItems: 100,
         description:
-          'the volumes and folders to store in the restic repository of windlass.yaml; use [] for none and ["**"] for all',
+          'the volumes and folders to back up with restic, which reads and stores only what has changed; use [] for none and ["**"] for all',
       }),
     ),
   },

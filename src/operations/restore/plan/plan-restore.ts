@@ -106,7 +106,7 @@ export async function planRestore(
   const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
   assertSpace(earlyNeeds);
   const readsData = !deps.settings.plansQuickly || findDamage(state, id) !== null;
-  const verified = readsData ? await archives.store.verify(id, signal) : null;
+  const verified = readsData ? await archives.store.verify(id, signal, 'quick') : null;
   if (verified && verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.

@@ -1,0 +1,23 @@
+// Formats the commands with which restic alone restores the data of an archive.
+import type { SnapshotDescription } from '../../app/backups/list.ts';
+import { oneLine } from '../../core/escape-text.ts';
+import { quoteWord } from '../../core/request/commands.ts';
+
+export function formatSnapshots(id: string, snapshots: readonly SnapshotDescription[]): readonly string[] {
+  const lines = snapshots.map(({ kind, name, repository, snapshot, path }) => {
+    const restic = `restic -r ${quoteWord(repository ?? '')} --insecure-no-password`;
+    const command =
+      repository === null
+        ? `snapshot ${snapshot.slice(0, 8)}`
+        : path.endsWith('/')
+          ? `${restic} restore ${snapshot.slice(0, 8)}:${path.slice(0, -1)} --target FOLDER`
+          : `${restic} dump ${snapshot.slice(0, 8)} ${path}`;
+    return `restic     ${oneLine(`${kind} ${name}: ${command}`)}`;
+  });
+  return snapshots.some(({ repository }) => repository === null)
+    ? [
+        ...lines,
+        `restic     the store is encrypted with age; \`windlass backups export ${id.slice(0, 12)} FILE\` writes a tar with a plain repository`,
+      ]
+    : lines;
+}
