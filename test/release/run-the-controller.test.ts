@@ -11,7 +11,7 @@ import {
   BUSYBOX,
   callGitea,
   changeWiki,
-  loadImages,
+  installSoftware,
   PROJECT_FILES,
   readWikiPage,
   startProjects,
@@ -88,7 +88,7 @@ beforeAll(async () => {
         '[Service]\nExecStart=node /opt/receiver.cjs\n[Install]\nWantedBy=multi-user.target\n',
     },
   });
-  await loadImages(host);
+  await installSoftware(host);
   await host.run(`systemctl enable --now receiver
     useradd -m -G docker anna
     install -d -o anna -g anna /srv/fleet /srv/uploads
