@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openApiClient } from '../../src/adapters/docker/api/client.ts';
-import { buildDockerEnvironment } from '../../src/adapters/docker/api/endpoint.ts';
+import { HelperContainers } from '../../src/adapters/docker/helper/helper-containers.ts';
 import { HelperImage } from '../../src/adapters/docker/helper/helper-image.ts';
 import { fingerprintTar } from '../../src/adapters/payload/tar-comparison.ts';
 import { openHelperContainerTransport } from '../../src/adapters/payload/transports/helper-container.ts';
 import { READ_ALL } from '../../src/adapters/payload/transports/transport.ts';
-import { run, spawnStream } from '../../src/adapters/process/run.ts';
+import { run } from '../../src/adapters/process/run.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
@@ -35,13 +35,12 @@ it('receives the end of a tar that the engine still holds after the container ha
   await attic.docker('run', '--rm', '--network=none', '--volume=data:/data', IMAGE, ...fill);
   const host = { url: attic.getSettings('tls').host, certificates: attic.clientFolder };
   const client = openApiClient(host, { deadlineMs: 60_000, maxBytes: 64 * 1024 * 1024, maxSockets: 2 });
+  const image = new HelperImage({ client, run, node: 'attic', configured: null });
   const transport = openHelperContainerTransport({
-    programs: { run, spawnStream },
+    helpers: new HelperContainers(client, image, '', () => false),
     client,
-    env: buildDockerEnvironment(process.env, host),
-    image: await new HelperImage({ client, run, node: 'attic', configured: null }).ensure(),
+    image: await image.ensure(),
     ensureNodeImage: async () => null,
-    owner: '',
     stallMs: 60_000,
   });
   const location = { kind: 'volume', name: 'data', mountpoint: '', isAtMountpoint: true } as const;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
 import type {
   FingerprintPayloadOptions,
@@ -22,7 +23,8 @@ import type {
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { EngineLayout } from '../docker/engine-layout.ts';
-import type { HelperContainers } from '../docker/helper/helper-containers.ts';
+import { HelperContainers } from '../docker/helper/helper-containers.ts';
+import { HelperImage } from '../docker/helper/helper-image.ts';
 import { getStateDirectory } from '../files/disk-calls.ts';
 import type { Programs } from '../process/run.ts';
 import { findUnreadableEntry, findUnreadableInHelper, findUnwritablePath } from './access-checks.ts';
@@ -101,7 +103,9 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const ensureNodeImage = async (): Promise<string | null> =>
     node && !node.helpers.image.isConfigured ? node.helpers.image.ensure() : null;
   const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
-  const helper = openHelperContainerTransport({ ...docker, ensureNodeImage });
+  const image = new HelperImage({ client, run: programs.run, node: LOCAL_NODE, configured: helperImage });
+  const helpers = node?.helpers ?? new HelperContainers(client, image, owner, () => false);
+  const helper = openHelperContainerTransport({ helpers, client, image: helperImage, ensureNodeImage, stallMs });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
     'host-path': openHostPathTransport({
       programs,
@@ -131,7 +135,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   }
 
   async function removeVolume(name: string, signal: AbortSignal): Promise<void> {
-    await helper.removeAbandoned();
+    await helpers.removeAbandoned();
     await volumes.remove(name, signal);
   }
 
@@ -450,7 +454,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     volumeSizeBytes: (name, signal) => volumes.sizeBytes(name, signal),
     findDisk: async (location, signal) => (await openHost(signal)).findDisk(location),
     async removeStaleHelpers(hasEnded, signal) {
-      await helper.removeAbandoned();
+      await helpers.removeAbandoned();
       return await removeOrphanedHelpers(client, hasEnded, signal);
     },
     close() {

@@ -55,6 +55,9 @@ export function buildTarExtractArguments(directory: string): readonly string[] {
   ];
 }
 
+/** It runs on this host or in a helper container. */
+type TarProcess = Omit<StreamedChild, 'pid'>;
+
 export interface ReadTarOptions extends Omit<TransportReadOptions, 'exclude' | 'hasLargeRecords'> {
   /** The name of the volume or folder, for messages. */
   readonly displayName: string;
@@ -65,7 +68,7 @@ export interface ReadTarOptions extends Omit<TransportReadOptions, 'exclude' | '
  * Streams the tar that `child` prints, and throws if it is incomplete. The child is killed on failure or if the
  * consumer stops early.
  */
-export async function* readTar(child: StreamedChild, options: ReadTarOptions): AsyncGenerator<Buffer> {
+export async function* readTar(child: TarProcess, options: ReadTarOptions): AsyncGenerator<Buffer> {
   let hasExited = false;
   try {
     child.stdin.end();
@@ -94,7 +97,7 @@ const MAX_QUEUED_BYTES = 1024 * 1024;
 
 /** Pipes an uncompressed tar into `child`. An error from the source takes precedence over the child's. */
 export async function writeTar(
-  child: StreamedChild,
+  child: TarProcess,
   bytes: AsyncIterable<Uint8Array>,
   options: WriteTarOptions,
 ): Promise<void> {

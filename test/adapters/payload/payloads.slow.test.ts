@@ -96,6 +96,7 @@ class FakeEngine {
     if (path === '/images/json') return [200, this.images];
     if (path === '/containers/create') return [201, { Id: 'helper' }];
     if (path === '/images/helper/json') return [200, { Id: 'helper' }];
+    if (path.endsWith('/attach')) return [500, { message: 'the engine has no memory left' }];
     if (path === '/containers/helper' || path.startsWith('/containers/windlass-payload-'))
       return [500, { message: 'it is stuck' }];
     if (path === '/system/df') {
@@ -357,13 +358,9 @@ describe('reading a volume', () => {
 
   it('reports why a helper failed to start even if it cannot be removed', async () => {
     engine.add('data');
-    const refused: Programs = {
-      spawnStream,
-      run: async () => ({ exitCode: 125, stdout: '', stderr: 'docker: the engine has no memory left' }) as never,
-    };
-    const options = { transports: ['helper-container'], helperImage: 'helper', programs: refused } as const;
+    const options = { transports: ['helper-container'], helperImage: 'helper' } as const;
     expect((await catchFault(read(payloads(options), 'data'))).message).toContain('the engine has no memory left');
-    expect(engine.calls).toEqual([expect.stringContaining('DELETE /containers/windlass-payload-')]);
+    expect(engine.calls.at(-1)).toContain('DELETE /containers/windlass-payload-');
   });
 
   it('does not time out because of a slow consumer', async () => {

@@ -1,36 +1,41 @@
-// Runs the helper image's programs on a node. A helper container has no network, and it exits and removes itself when
-// its connection to this process closes, so a crash leaves nothing behind.
+// Runs programs on a node in helper containers, which are the only way to its files and volumes. A container exits and
+// removes itself when its program ends or its connection to this process closes, so a crash leaves nothing behind.
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
+import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
+import { parseJsonMap } from '../../../core/json.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
+import { buildCreateRequest, type HelperBind, type HelperSpec } from './container-request.ts';
 import type { HelperImage } from './helper-image.ts';
+import { attachProcess, createLostFault, type HelperProcess, type ProcessOptions } from './helper-process.ts';
 import { GNU_PROGRAMS } from './image-archive.ts';
-import { FILES_HELPER, helperLabel, helperOwnerLabel } from './temporary-container.ts';
+import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './temporary-container.ts';
 
-/** A private folder in memory, which ends with the container. */
-export const HELPER_TMP = '/windlass-tmp';
+export { HELPER_TMP, type HelperBind } from './container-request.ts';
 
+/** The label's value for a helper that mounts a stack's data. It is observed, because it keeps a volume in use. */
+const DATA_HELPER = 'payload';
 const COMMAND_TIMEOUT_MS = 10 * 60_000;
+/** The engine mounts a network volume when the container starts. */
+const MOUNT_TIMEOUT_MS = 15 * 60_000;
 const MAX_OUTPUT_BYTES = 512 * 1024 * 1024;
-/** Ends a container whose connection was lost without the node noticing. */
-const MAX_LIFETIME = '1h';
+/** These end a container whose connection was lost without the node noticing. A first backup can take days. */
+const MAX_LIFETIME = { [FILES_HELPER]: '1h', [DATA_HELPER]: '30d' };
 const LINGER = '10s';
-const REMOVE_TIMEOUT_MS = 5_000;
+const KILL_TIMEOUT_MS = 5_000;
+const REMOVE_TIMEOUT_MS = 30_000;
+const REMOVE_POLL_MS = 50;
 const EXIT_POLL_MS = 10;
 const FRAME_HEADER_BYTES = 8;
 /** A program for another CPU exits at once, and its container is then removed. */
 const CANNOT_RUN = /executable file not found|exec format error|is not running|no such container/i;
 
-export interface HelperBind {
-  readonly source: string;
-  readonly target: string;
-  readonly readOnly: boolean;
-  /** The engine creates a missing source as a folder. Otherwise a missing source is an error. */
-  readonly createsSource?: boolean;
-}
+type Role = keyof typeof MAX_LIFETIME;
 
 export interface HelperCommand {
   /** One of HELPER_PROGRAMS and its arguments. */
@@ -57,11 +62,30 @@ export interface HelperSession {
   close(): Promise<void>;
 }
 
+/** A container with a stack's data mounted. */
+export interface DataHelper {
+  /**
+   * Waits until the container no longer exists, because it blocks the removal of its volume. After failed work it throws
+   * only if the engine is unavailable, which is then the better explanation.
+   */
+  remove(hasFailed: boolean): Promise<void>;
+}
+
+export interface DataSession extends DataHelper, Pick<HelperSession, 'run'> {
+  spawn(options: ProcessOptions): Promise<HelperProcess>;
+}
+
+/** Whether the engine could not start the program, because the image lacks it or is for another CPU. */
+export const isUnrunnable = (error: unknown): error is Fault =>
+  error instanceof Fault && CANNOT_RUN.test(error.message);
+
 export class HelperContainers {
   readonly image: HelperImage;
   readonly #client: ApiClient;
   readonly #owner: string;
   readonly #hasEnded: (owner: string) => boolean;
+  /** The containers that could not be removed because the connection was lost. They may still be running. */
+  readonly #abandoned = new Set<string>();
   #areProgramsVerified = false;
   #hasCleanedUp = false;
 
@@ -79,18 +103,20 @@ export class HelperContainers {
     return await session.run(command).finally(() => session.close());
   }
 
+  /** Opens a container for commands on the node's own files. */
   async open(binds: readonly HelperBind[]): Promise<HelperSession> {
-    const client = this.#client;
-    const name = `windlass-files-${randomUUID()}`;
+    const name = createName(FILES_HELPER);
     const path = `/containers/${name}`;
-    const body = buildCreateRequest(await this.image.ensure(), binds, this.#owner);
+    const isReadOnly = binds.every(({ readOnly }) => readOnly);
+    const capabilities = isReadOnly ? ['DAC_READ_SEARCH'] : ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'];
+    const spec = { image: await this.image.ensure(), binds, capabilities };
     await this.#removeUnstarted();
     let lifeline: IncomingMessage | null = null;
     let hasLostCommand = false;
     const kill = async (): Promise<void> => {
       lifeline?.destroy();
       const query = { force: true, v: true };
-      await client.send({ method: 'DELETE', path, query, accept: [404, 409], deadlineMs: REMOVE_TIMEOUT_MS });
+      await this.#client.send({ method: 'DELETE', path, query, accept: [404, 409], deadlineMs: KILL_TIMEOUT_MS });
     };
     const close = async (): Promise<void> => {
       lifeline?.destroy();
@@ -98,19 +124,10 @@ export class HelperContainers {
       if (!hasLostCommand) await kill().catch(() => {});
     };
     try {
-      await client.send({ method: 'POST', path: '/containers/create', query: { name }, body });
-      lifeline = await client.stream({
-        method: 'POST',
-        path: `${path}/attach`,
-        query: { stream: true, stdin: true, stdout: true },
-      });
-      lifeline.on('error', () => {}).resume();
-      await client.send({ method: 'POST', path: `${path}/start` });
-      if (this.image.isConfigured) await this.#verifyPrograms(path);
+      lifeline = await this.#startIdle(name, FILES_HELPER, spec);
     } catch (error) {
       await close();
-      const isUnusable = this.image.isConfigured && error instanceof Fault && CANNOT_RUN.test(error.message);
-      throw isUnusable ? this.image.createFault(`it cannot run GNU programs on this node: ${error.message}`) : error;
+      throw error;
     }
     const run = (command: HelperCommand): Promise<HelperResult> =>
       this.#exec(path, command).catch((error: unknown) => {
@@ -118,6 +135,116 @@ export class HelperContainers {
         throw error;
       });
     return { run, isConnected: () => lifeline?.destroyed === false, kill, close };
+  }
+
+  /** Opens a container for a series of programs on a stack's data. */
+  async openData(spec: HelperSpec, signal: AbortSignal): Promise<DataSession> {
+    const name = createName(DATA_HELPER);
+    const path = `/containers/${name}`;
+    const lifeline = await this.#startIdle(name, DATA_HELPER, spec, signal).catch(async (error: unknown) => {
+      await this.#removeAfterUse(name, true);
+      throw error;
+    });
+    return {
+      run: (command) => this.#exec(path, command),
+      spawn: async (options) => {
+        const id = await this.#createExec(path, options.command, true, options.signal);
+        const request = { method: 'POST', path: `/exec/${id}/start`, body: { Detach: false } } as const;
+        const socket = await this.#client.hijack({ ...request, signal: options.signal });
+        return attachProcess(socket, (killed) => this.#awaitExec(id, options.command, killed), options);
+      },
+      remove: (hasFailed) => {
+        lifeline.destroy();
+        return this.#removeAfterUse(name, hasFailed);
+      },
+    };
+  }
+
+  /** Starts a container whose only process is the program, so that its image needs no other. */
+  async spawn(spec: HelperSpec, options: ProcessOptions): Promise<HelperProcess & DataHelper> {
+    const { command, signal } = options;
+    const client = this.#client;
+    const name = createName(DATA_HELPER);
+    const path = `/containers/${name}`;
+    let socket: Socket | undefined;
+    let waiting: IncomingMessage | undefined;
+    const remove = (hasFailed: boolean): Promise<void> => {
+      socket?.destroy();
+      waiting?.destroy();
+      return this.#removeAfterUse(name, hasFailed);
+    };
+    try {
+      await this.#create(name, DATA_HELPER, spec, command);
+      // Without its input attached, the engine leaves TLS's closing message unread, so it resets the connection and
+      // drops unsent output.
+      const query = { stream: true, stdin: true, stdout: true, stderr: true };
+      socket = await client.hijack({ method: 'POST', path: `${path}/attach`, query, signal });
+      waiting = await client.stream({ method: 'POST', path: `${path}/wait`, query: { condition: 'removed' }, signal });
+      const exiting = readExitCode(waiting);
+      exiting.catch(() => {});
+      const child = attachProcess(socket, (killed) => raceAbort(exiting, killed), options);
+      await client.send({ method: 'POST', path: `${path}/start`, signal, deadlineMs: MOUNT_TIMEOUT_MS });
+      return { ...child, remove };
+    } catch (error) {
+      await remove(true);
+      throw error;
+    }
+  }
+
+  /** Removes the containers that an earlier loss of the connection left behind. */
+  async removeAbandoned(): Promise<void> {
+    for (const name of this.#abandoned) {
+      await this.#remove(name);
+      this.#abandoned.delete(name);
+    }
+  }
+
+  async #remove(name: string): Promise<void> {
+    const signal = AbortSignal.timeout(REMOVE_TIMEOUT_MS);
+    while (await removeHelper(this.#client, name, signal))
+      await pause(REMOVE_POLL_MS, undefined, { signal }).catch(() => {});
+  }
+
+  async #removeAfterUse(name: string, hasFailed: boolean): Promise<void> {
+    try {
+      await this.#remove(name);
+    } catch (error) {
+      this.#abandoned.add(name);
+      if (!hasFailed || (error instanceof Fault && isEngineUnavailable(error.code))) throw error;
+    }
+  }
+
+  /** It cannot be cancelled, or the container might appear after its removal. */
+  async #create(name: string, role: Role, spec: HelperSpec, command: readonly string[]): Promise<void> {
+    const body = buildCreateRequest(spec, { role, owner: this.#owner, command });
+    const limit = role === DATA_HELPER && { deadlineMs: COMMAND_TIMEOUT_MS };
+    await this.#client.send({ method: 'POST', path: '/containers/create', query: { name }, body, ...limit });
+  }
+
+  /** Starts a container that lives as long as the returned connection. The caller removes it after a failure. */
+  async #startIdle(name: string, role: Role, spec: HelperSpec, signal?: AbortSignal): Promise<IncomingMessage> {
+    const path = `/containers/${name}`;
+    // `cat` ends with the connection. The pause after it lets a running write finish.
+    // `timeout` must not be process 1, where that of GNU coreutils 9.10 exits at once.
+    const command = [
+      ...['find', '/', '-maxdepth', '0', '-exec', 'timeout', MAX_LIFETIME[role], 'cat', ';'],
+      ...['-exec', 'sleep', spec.binds.every(({ readOnly }) => readOnly) ? '0' : LINGER, ';'],
+    ];
+    let lifeline: IncomingMessage | undefined;
+    try {
+      await this.#create(name, role, spec, command);
+      const query = { stream: true, stdin: true, stdout: true };
+      lifeline = await this.#client.stream({ method: 'POST', path: `${path}/attach`, query });
+      lifeline.on('error', () => {}).resume();
+      const limit = role === DATA_HELPER && { deadlineMs: MOUNT_TIMEOUT_MS };
+      await this.#client.send({ method: 'POST', path: `${path}/start`, signal, ...limit });
+      if (this.image.isConfigured) await this.#verifyPrograms(path);
+      return lifeline;
+    } catch (error) {
+      lifeline?.destroy();
+      if (!this.image.isConfigured || !isUnrunnable(error)) throw error;
+      throw this.image.createFault(`it cannot run GNU programs on this node: ${error.message}`);
+    }
   }
 
   /** A container that was never started cannot remove itself. */
@@ -148,11 +275,9 @@ export class HelperContainers {
   }
 
   async #exec(container: string, { command, stdin, signal: cancel, timeoutMs }: HelperCommand): Promise<HelperResult> {
-    const client = this.#client;
     const signal = AbortSignal.any([AbortSignal.timeout(timeoutMs ?? COMMAND_TIMEOUT_MS), ...(cancel ? [cancel] : [])]);
-    const body = { Cmd: command, AttachStdin: stdin !== undefined, AttachStdout: true, AttachStderr: true };
-    const { Id: id } = await client.json<{ Id: string }>({ method: 'POST', path: `${container}/exec`, body, signal });
-    const response = await client.stream({
+    const id = await this.#createExec(container, command, stdin !== undefined, signal);
+    const response = await this.#client.stream({
       method: 'POST',
       path: `/exec/${id}/start`,
       body: { Detach: false },
@@ -160,67 +285,43 @@ export class HelperContainers {
     });
     // After the response headers, the connection carries the command's input.
     if (stdin !== undefined) response.socket.end(stdin);
-    const createLostFault = (cause?: unknown): Fault =>
-      new Fault('ENGINE_UNREACHABLE', `lost the connection to the helper container that ran \`${command[0]}\``, {
-        cause,
-      });
     const output = await readOutput(response).catch((error: unknown) => {
-      throw signal.aborted ? toAbortFault(signal) : error instanceof Fault ? error : createLostFault(error);
+      throw signal.aborted ? toAbortFault(signal) : createLostFault(command, error);
     });
-    // A cut connection ends the output as an exit does, so the engine has to confirm the exit.
+    return { exitCode: await this.#awaitExec(id, command, signal), ...output };
+  }
+
+  async #createExec(
+    container: string,
+    command: readonly string[],
+    hasInput: boolean,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const body = { Cmd: command, AttachStdin: hasInput, AttachStdout: true, AttachStderr: true };
+    return (await this.#client.json<{ Id: string }>({ method: 'POST', path: `${container}/exec`, body, signal })).Id;
+  }
+
+  /** A cut connection ends the output as an exit does, so the engine has to confirm the exit. */
+  async #awaitExec(id: string, command: readonly string[], signal: AbortSignal): Promise<number> {
     for (let tries = 0; tries < 200; tries += 1) {
-      const state = await client.json<{ Running: boolean; ExitCode: number | null }>({
+      const state = await this.#client.json<{ Running: boolean; ExitCode: number | null }>({
         method: 'GET',
         path: `/exec/${id}/json`,
         signal,
       });
-      if (!state.Running && state.ExitCode !== null) return { exitCode: state.ExitCode, ...output };
+      if (!state.Running && state.ExitCode !== null) return state.ExitCode;
       await pause(EXIT_POLL_MS);
     }
-    throw createLostFault();
+    throw createLostFault(command);
   }
 }
 
-function buildCreateRequest(image: string, binds: readonly HelperBind[], owner: string): unknown {
-  const isReadOnly = binds.every(({ readOnly }) => readOnly);
-  return {
-    Image: image,
-    // `cat` ends with the connection. The pause after it lets a running write finish.
-    // `timeout` must not be process 1, where that of GNU coreutils 9.10 exits at once.
-    Entrypoint: [
-      ...['find', '/', '-maxdepth', '0', '-exec', 'timeout', MAX_LIFETIME, 'cat', ';'],
-      ...['-exec', 'sleep', isReadOnly ? '0' : LINGER, ';'],
-    ],
-    // Process 1 ignores SIGTERM, which would delay the engine's shutdown.
-    StopSignal: 'SIGKILL',
-    Cmd: [],
-    Env: ['LC_ALL=C'],
-    User: '0:0',
-    WorkingDir: '/',
-    OpenStdin: true,
-    StdinOnce: true,
-    AttachStdin: true,
-    Healthcheck: { Test: ['NONE'] },
-    Labels: { [helperLabel]: FILES_HELPER, [helperOwnerLabel]: owner },
-    NetworkDisabled: true,
-    HostConfig: {
-      AutoRemove: true,
-      NetworkMode: 'none',
-      UsernsMode: 'host',
-      ReadonlyRootfs: true,
-      LogConfig: { Type: 'none' },
-      SecurityOpt: ['no-new-privileges', 'label=disable'],
-      CapDrop: ['ALL'],
-      CapAdd: isReadOnly ? ['DAC_READ_SEARCH'] : ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'],
-      Tmpfs: { [HELPER_TMP]: 'mode=700' },
-      Binds: binds
-        .filter((bind) => bind.createsSource)
-        .map(({ source, target, readOnly }) => `${source}:${target}:${readOnly ? 'ro' : 'rw'}`),
-      Mounts: binds
-        .filter((bind) => !bind.createsSource)
-        .map(({ source, target, readOnly }) => ({ Type: 'bind', Source: source, Target: target, ReadOnly: readOnly })),
-    },
-  };
+const createName = (role: Role): string => `windlass-${role}-${randomUUID()}`;
+
+async function readExitCode(waiting: IncomingMessage): Promise<number> {
+  const code = parseJsonMap((await readAtMost(waiting, 64 * 1024))?.toString() ?? '')?.['StatusCode'];
+  if (typeof code !== 'number') throw new Error('the engine did not report an exit code');
+  return code;
 }
 
 /** A frame is a stream byte, three zero bytes, a four-byte length and the payload. */
