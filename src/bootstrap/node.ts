@@ -39,6 +39,7 @@ export function openNode(
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
   const node = {
+    name,
     helpers: nodeFiles.helpers,
     readLayout: nodeFiles.readLayout,
     sharesFileSystem: nodeFiles.ports.sharesFileSystem,

@@ -3,7 +3,7 @@
 import type { PayloadRecord } from '../core/archive/payload.ts';
 import type { PayloadPart } from '../core/archive/payload-part.ts';
 import type { DataLocation, DataMover } from './data-mover.ts';
-import type { OpenCaptureOptions, TreeCapture } from './trees.ts';
+import type { OpenCaptureOptions, StoredTree, TreeCapture } from './trees.ts';
 
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
@@ -219,6 +219,11 @@ export interface Payloads extends DataMover {
     target: PayloadTarget,
     options: WritePayloadOptions,
   ): Promise<PayloadWritten>;
+  /**
+   * Does the same with a restic snapshot, and may also throw ARCHIVE_DAMAGED. If restic cannot run on the node, it throws
+   * PAYLOAD_NO_WAY with `needsRestic` as data.
+   */
+  writeTree?(tree: StoredTree, target: PayloadTarget, options: WritePayloadOptions): Promise<PayloadWritten>;
   /** Throws PAYLOAD_EXISTS if the name is taken. */
   createVolume(volume: NewVolume, signal: AbortSignal): Promise<void>;
   /** Succeeds if the volume does not exist. */

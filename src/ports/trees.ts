@@ -79,6 +79,3 @@ export interface StoredTree {
   /** The node whose backups these files hold. No other remote node may read them. */
   readonly node: string;
 }
-
-/** Selects the part of a snapshot that is restored. All folders are restored in any case. */
-export type TreeFilter = (file: { readonly path: string; readonly sizeBytes: number }) => boolean;

@@ -31,6 +31,7 @@ import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
+import { LONG_PATH, ODD_TREE } from '../adapters/payload/odd-tree.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
@@ -38,56 +39,6 @@ const P = 'wlt-payload';
 const IMAGE = `${P}-tar:1`;
 const HELPERS = 'label=dev.windlass.helper=payload';
 const never = new AbortController().signal;
-const long = Array.from({ length: 6 }, (_, index) => `${index}${'long'.repeat(12)}`).join('/');
-
-/** A POSIX ACL as the kernel keeps it: the owner rwx, user 999 r, group r, mask r, others nothing. */
-function acl(): Buffer {
-  const entries: readonly (readonly [number, number, number])[] = [
-    [1, 7, 0xffffffff],
-    [2, 4, 999],
-    [4, 4, 0xffffffff],
-    [16, 4, 0xffffffff],
-    [32, 0, 0xffffffff],
-  ];
-  const bytes = Buffer.alloc(4 + 8 * entries.length);
-  bytes.writeUInt32LE(2);
-  for (const [index, [tag, permissions, id]] of entries.entries()) {
-    bytes.writeUInt16LE(tag, 4 + index * 8);
-    bytes.writeUInt16LE(permissions, 6 + index * 8);
-    bytes.writeUInt32LE(id, 8 + index * 8);
-  }
-  return bytes;
-}
-
-const TREE: readonly TarEntrySpec[] = [
-  folder('./', { mode: 0o700, uid: 26, gid: 26 }),
-  file('./-dash', 'd', { uid: 999, gid: 999, mode: 0o600 }),
-  folder('./empty/', { mode: 0o1777, uid: 65534, gid: 65534 }),
-  folder('./group/', { mode: 0o2750, uid: 999, gid: 26 }),
-  file('./group/listed', 'acl', {
-    uid: 999,
-    gid: 26,
-    mode: 0o740,
-    pax: [['SCHILY.xattr.system.posix_acl_access', acl()]],
-  }),
-  file('./new\nline', 'n', { uid: 999 }),
-  file('./run', '#!/bin/sh\n', { mode: 0o6755, uid: 0, gid: 26 }),
-  { path: './run-too', type: '1', link: './run', mode: 0o6755, gid: 26 },
-  { path: './soft', type: '2', link: '/var/lib/elsewhere', mode: 0o777, uid: 999 },
-  { path: './fifo', type: '6', mode: 0o600, uid: 999 },
-  file('./tagged', 'x', {
-    pax: [
-      ['SCHILY.xattr.user.origin', 'here'],
-      ['SCHILY.xattr.user.binary', Buffer.from([0, 1, 255])],
-      ['SCHILY.xattr.security.capability', Buffer.from('0100000200200000000000000000000000000000', 'hex')],
-      ['mtime', '1650000000.123456789'],
-    ],
-  }),
-  file('./zero'),
-  file('./ünï 日本', 'u', { uid: 65534, gid: 65534 }),
-  { path: Buffer.from([0x2e, 0x2f, 0x6c, 0xe4, 0x74]), content: 'latin' },
-  file(`./${long}`, 'deep', { uid: 26 }),
-];
 
 const mountpoint = (volume: string): string => docker('volume', 'inspect', '--format', '{{.Mountpoint}}', volume);
 const volumes = (): string[] => docker('volume', 'ls', '--quiet', '--filter', `name=${P}-`).split('\n').filter(Boolean);
@@ -115,7 +66,7 @@ function buildImage(): void {
   rmSync(root, { recursive: true });
 }
 
-function createFilledVolume(name: string, tree: readonly TarEntrySpec[] = TREE): string {
+function createFilledVolume(name: string, tree: readonly TarEntrySpec[] = ODD_TREE): string {
   docker('volume', 'create', name);
   const path = mountpoint(name);
   const xattrs = ['--xattrs', '--xattrs-include=*', '--numeric-owner', '-p'];
@@ -238,7 +189,7 @@ describe('payloads on the real engine', () => {
     const attributes = entries.get('./tagged')?.attributes.map(([name]) => name);
     expect(attributes).toEqual(['xattr.security.capability', 'xattr.user.binary', 'xattr.user.origin']);
     expect(entries.get('./group/listed')?.attributes.map(([name]) => name)).toContain('acl.access');
-    expect(entries.has(`./${long}`)).toBe(true);
+    expect(entries.has(`./${LONG_PATH}`)).toBe(true);
 
     const target = { kind: 'volume', name: `${P}-b`, labels: { 'dev.example': 'kept' } } as const;
     const written = await write(payloads('host-path'), blob, facts, target);

@@ -15,11 +15,14 @@ import type {
   PayloadSource,
   Payloads,
   PayloadTarget,
+  PayloadWritten,
   ReadCheckOptions,
   ReadPayloadOptions,
   StagedPayload,
   StagePayloadOptions,
+  WritePayloadOptions,
 } from '../../ports/payloads.ts';
+import type { OpenCaptureOptions, StoredTree, TreeCapture } from '../../ports/trees.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { EngineLayout } from '../docker/engine-layout.ts';
@@ -65,6 +68,7 @@ export interface PayloadsOptions {
   readonly helperImage: string | null;
   /** Absent means that the engine shares this process's file system. */
   readonly node?: {
+    readonly name: string;
     readonly helpers: HelperContainers;
     sharesFileSystem(): Promise<boolean>;
     readLayout(): Promise<EngineLayout>;
@@ -205,10 +209,41 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     state.transport = transport;
     const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
     yield* transport.read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall });
-    // Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume.
-    if (source.kind === 'volume' && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
+    await assertSameVolume(location, createdAt, signal);
+  }
+
+  /** Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume. */
+  async function assertSameVolume(location: PayloadLocation, createdAt: string, signal: AbortSignal): Promise<void> {
+    if (location.kind === 'volume' && (await volumes.find(location.name, signal))?.createdAt !== createdAt)
       throw new Fault('PAYLOAD_MISSING', `${describePayloadLocation(location)} was removed while it was being read`);
-    }
+  }
+
+  async function openCapture(
+    source: PayloadSource,
+    captureOptions: OpenCaptureOptions,
+  ): Promise<TreeCapture | { readonly obstacle: string }> {
+    if (source.kind === 'file') return { obstacle: 'it is a single file' };
+    const { location, createdAt } = await locateSource(source, captureOptions.signal);
+    const { openTreeCapture } = await import('../restic/node/capture-tree.ts');
+    const place = {
+      location,
+      ownerBase: await findOwnerBase(),
+      isTrusted: await isShared(),
+      assertSameData: (signal: AbortSignal) => assertSameVolume(location, createdAt, signal),
+    };
+    return await openTreeCapture({ helpers, stallMs }, place, captureOptions);
+  }
+
+  async function writeTree(
+    tree: StoredTree,
+    target: PayloadTarget,
+    writeOptions: WritePayloadOptions,
+  ): Promise<PayloadWritten> {
+    const { restoreTree } = await import('../restic/node/restore-tree.ts');
+    const restore = (from: StoredTree) => restoreTree({ helpers, stallMs }, targets, from, target, writeOptions);
+    if (tree.node === node?.name || (await isShared())) return await restore(tree);
+    const { withSingleSnapshot } = await import('../restic/node/single-snapshot.ts');
+    return await withSingleSnapshot(programs, tree, writeOptions.signal, restore);
   }
 
   /** Returns the folder that the host's tar would read, or null if the source is a file or needs another transport. */
@@ -260,9 +295,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     if (kind === 'host-path') return { ...folder, root: getPayloadHostPath(location) };
     if (!mayUseHelper || kind !== 'helper-container' || (await helper.findCommandObstacle(signal)) !== null)
       return null;
-    const streamInHelper: FingerprintOptions['streamInHelper'] = async function* (command, signal) {
-      yield Buffer.from(await helper.openPair(location, null, signal).run(command));
-    };
+    const streamInHelper: FingerprintOptions['streamInHelper'] = (command, signal) =>
+      helper.stream(location, command, signal);
     return { ...folder, root: '.', streamInHelper };
   }
 
@@ -437,6 +471,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     assertReadable: (source, checkOptions) => withFaults(assertReadable(source, checkOptions), checkOptions.signal),
     measureData: (location, signal) => withMover(signal, (mover) => mover.measureData(location, signal)),
     write: (open, target, writeOptions) => writePayload(targets, open, target, writeOptions),
+    openCapture: (source, captureOptions) => withFaults(openCapture(source, captureOptions), captureOptions.signal),
+    writeTree: (tree, target, writeOptions) => withFaults(writeTree(tree, target, writeOptions), writeOptions.signal),
     findMoveMethod: (location, signal, volume) =>
       withMover(signal, (mover) => mover.findMoveMethod(location, signal, volume)),
     findContents: (location, signal) => withMover(signal, (mover) => mover.findContents(location, signal)),

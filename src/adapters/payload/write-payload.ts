@@ -55,7 +55,7 @@ export async function writePayload(
   }
 }
 
-async function attemptWrite(
+function attemptWrite(
   access: TargetAccess,
   open: OpenBlob,
   target: PayloadTarget,
@@ -63,20 +63,10 @@ async function attemptWrite(
   mustCheckFirst: boolean,
 ): Promise<PayloadWritten> {
   const { signal } = options;
-  let undo: (() => Promise<void>) | null = null;
-  try {
-    if (signal.aborted) throw toAbortFault(signal);
-    undo = await access.create(target, signal);
-    const location = await access.locate(target, signal);
+  return fillNewTarget(access, target, options, async (location) => {
     const transport = await access.selectTransport(location, signal);
-    if ((await fingerprintTar(transport.read(location, { ...READ_ALL, signal }))).summary.entries.count !== 1) {
-      // This restore did not write the existing data, so it must not remove it.
-      undo = null;
-      throw new Fault(
-        'PAYLOAD_EXISTS',
-        `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
-      );
-    }
+    if ((await fingerprintTar(transport.read(location, { ...READ_ALL, signal }))).summary.entries.count !== 1)
+      throw notEmptyFault(location);
     const checked =
       mustCheckFirst || !isDisposable(location, transport) ? await readBlob(open, options, 'checking') : null;
     options.assertOwnership?.();
@@ -99,10 +89,35 @@ async function attemptWrite(
       ...planRootlessShifts(owners, hasHostOwners ? await access.findRootlessUser() : null),
     ];
     if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
-    if (signal.aborted) throw toAbortFault(signal);
     const notRestored = transport.fidelity === 'exact' && shifts.length === 0 ? [] : listLosses(written.summary);
     return { way: transport.kind, notRestored };
+  });
+}
+
+export const notEmptyFault = (location: PayloadLocation): Fault =>
+  new Fault(
+    'PAYLOAD_EXISTS',
+    `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
+  );
+
+/** Creates the target, and removes it again if `fill` fails with anything but the `notEmptyFault`. */
+export async function fillNewTarget(
+  access: TargetAccess,
+  target: PayloadTarget,
+  options: WritePayloadOptions,
+  fill: (location: PayloadLocation) => Promise<PayloadWritten>,
+): Promise<PayloadWritten> {
+  const { signal } = options;
+  let undo: (() => Promise<void>) | null = null;
+  try {
+    if (signal.aborted) throw toAbortFault(signal);
+    undo = await access.create(target, signal);
+    const written = await fill(await access.locate(target, signal));
+    if (signal.aborted) throw toAbortFault(signal);
+    return written;
   } catch (error) {
+    // This restore did not write the existing data, so it must not remove it.
+    if (error instanceof Fault && error.code === 'PAYLOAD_EXISTS') undo = null;
     const fault = mapPayloadError(error, signal);
     options.assertOwnership?.();
     const undoError = undo === null ? null : await undo().then(() => null, getErrorMessage);
@@ -217,10 +232,12 @@ async function flushAndVerify(
   );
 }
 
+export const SETUID_LOSS = 'setuid and setgid bits of files';
+
 /** Both the archive API and a change of owners lose these. */
 function listLosses({ holds }: TarSummary): string[] {
   return [
-    ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
+    ...(holds.setuid ? [SETUID_LOSS] : []),
     ...(holds.attributes ? ['extended attributes and access control lists, which cannot be verified'] : []),
   ];
 }

@@ -1,17 +1,26 @@
-// Serves a store's restic repository to restic, as its REST backend on loopback, for the length of one operation.
+// Serves a store's restic repository to restic, as its REST backend, for the length of one operation: on loopback to
+// a restic on this host, or over the streams of one in a helper container.
 // restic thereby uses the store's own credentials, host keys, proxy, retries and encryption, and never sees them.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Server } from 'node:http';
+import { createServer as createHttp2Server, type Http2ServerRequest } from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
-import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 import { ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './repository-files.ts';
 
 const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?$/;
 const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
+/** Lets an upload fill a link with a long round trip. */
+const WINDOW_BYTES = 16 * 1024 * 1024;
+/** Each stream may hold a file in memory. restic opens one for each connection, and one for its lock. */
+const MAX_STREAMS = 6;
+
+type Request = IncomingMessage | Http2ServerRequest;
 
 interface Reply {
   readonly status: number;
@@ -23,16 +32,8 @@ export class RestBridge {
   readonly #files: RepositoryFiles;
   readonly #password = randomBytes(24).toString('hex');
   readonly #failed = new AbortController();
-  readonly #server = createServer((request, response) => {
-    void this.#answer(request)
-      .catch((error: unknown): Reply => {
-        this.#failed.abort(asArchiveFault(error, `cannot access ${this.#files.url}`));
-        return { status: 403 };
-      })
-      .then(({ status, headers, body = '' }) =>
-        response.writeHead(status, { 'Content-Length': Buffer.byteLength(body), ...headers }).end(body),
-      );
-  });
+  readonly #pending = new Set<Promise<Reply>>();
+  #server: Server | null = null;
   /** Aborts with the store's first error. restic must then be stopped, because it would retry for 15 minutes. */
   readonly failure: AbortSignal = this.#failed.signal;
   sentBytes = 0;
@@ -41,27 +42,68 @@ export class RestBridge {
 
   static async start(files: RepositoryFiles): Promise<RestBridge> {
     const bridge = new RestBridge(files);
+    bridge.#server = createServer(async (request, response) => {
+      const isAuthorized = bridge.#isAuthorized(request.headers.authorization ?? '');
+      const reply = isAuthorized ? await bridge.#reply(request) : { status: 401 };
+      response.writeHead(reply.status, listHeaders(reply)).end(reply.body);
+    });
     await once(bridge.#server.listen(0, '127.0.0.1'), 'listening');
     return bridge;
   }
 
-  private constructor(files: RepositoryFiles) {
+  constructor(files: RepositoryFiles) {
     this.#files = files;
   }
 
   /** The value for RESTIC_REPOSITORY. Its password keeps the host's other users out. */
   get address(): string {
-    return `rest:http://windlass:${this.#password}@127.0.0.1:${(this.#server.address() as AddressInfo).port}/`;
+    return `rest:http://windlass:${this.#password}@127.0.0.1:${(this.#server!.address() as AddressInfo).port}/`;
+  }
+
+  /** Whether a request is waiting for the store or for its own body. */
+  get isBusy(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  /** Answers HTTP/2, which restic speaks to rclone, until the stream ends. */
+  serveStream(stream: Duplex): void {
+    const settings = { initialWindowSize: WINDOW_BYTES, maxFrameSize: 1024 * 1024, maxConcurrentStreams: MAX_STREAMS };
+    // The limit on memory is in megabytes, and counts the replies that wait to be sent.
+    const maxSessionMemory = (MAX_STREAMS * MAX_FILE_BYTES) / 1e6 + 100;
+    const server = createHttp2Server(
+      { settings, maxSessionMemory: Math.ceil(maxSessionMemory) },
+      async (request, response) => {
+        const reply = await this.#reply(request);
+        if (!response.stream.destroyed) response.writeHead(reply.status, listHeaders(reply)).end(reply.body ?? '');
+      },
+    );
+    server.on('session', (session) => session.setLocalWindowSize(WINDOW_BYTES)).emit('connection', stream);
+  }
+
+  /** Waits until no request uses the store. */
+  async drain(): Promise<void> {
+    await Promise.all(this.#pending);
   }
 
   close(): void {
-    this.#server.close();
-    this.#server.closeAllConnections();
+    this.#server?.close();
+    this.#server?.closeAllConnections();
   }
 
-  async #answer(request: IncomingMessage): Promise<Reply> {
+  async #reply(request: Request): Promise<Reply> {
+    const answering = this.#answer(request).catch((error: unknown): Reply => {
+      this.#failed.abort(asArchiveFault(error, `cannot access ${this.#files.url}`));
+      return { status: 403 };
+    });
+    this.#pending.add(answering);
+    const reply = await answering;
+    this.#pending.delete(answering);
+    collectBuffers(reply.body?.length ?? 0);
+    return reply;
+  }
+
+  async #answer(request: Request): Promise<Reply> {
     const { method, url = '', headers } = request;
-    if (!this.#isAuthorized(headers.authorization ?? '')) return { status: 401 };
     if (method === 'POST' && url === '/?create=true') return { status: 200 };
     const [, folder = '', id] = FOLDER_AND_ID.exec(url) ?? [];
     if (folder === '' && url !== '/config') return { status: 400 };
@@ -119,12 +161,31 @@ export class RestBridge {
     return body === null ? { status: 404 } : { status: isWholeFile ? 200 : 206, body };
   }
 
-  async #write(path: string, id: string | undefined, request: IncomingMessage): Promise<Reply> {
+  async #write(path: string, id: string | undefined, request: Request): Promise<Reply> {
     // restic abandons its other uploads when one of its own steps fails. That is no error of the store.
-    const bytes = await readAtMost(request, MAX_FILE_BYTES).catch(() => null);
+    const bytes = await readBody(request).catch(() => null);
     if (bytes === null || (id !== undefined && sha256Hex(bytes) !== id)) return { status: 400 };
     await this.#files.write(path, bytes);
     this.sentBytes += bytes.length;
     return { status: 200 };
   }
+}
+
+const listHeaders = ({ headers, body = '' }: Reply): OutgoingHttpHeaders => ({
+  'Content-Length': Buffer.byteLength(body),
+  ...headers,
+});
+
+/** Returns null unless the body has its announced length, which is within the limit. It holds the body only once. */
+async function readBody(request: Request): Promise<Buffer | null> {
+  const length = Number(request.headers['content-length']);
+  if (!(length <= MAX_FILE_BYTES)) return null;
+  const body = Buffer.allocUnsafe(length);
+  let filled = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    if (filled + chunk.length > length) return null;
+    filled += chunk.copy(body, filled);
+    collectBuffers(chunk.length);
+  }
+  return filled === length ? body : null;
 }

@@ -1,13 +1,8 @@
 // Writes and verifies the archived data next to the live data, and removes these copies again.
 
-import { basename } from 'node:path';
-import type { PayloadRecord } from '../../core/archive/payload.ts';
-import type { PayloadPart } from '../../core/archive/payload-part.ts';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
-import type { Payloads } from '../../ports/payloads.ts';
-import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
@@ -16,6 +11,7 @@ import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
 import { removeEscapingLinks, stagePath } from './stage-paths.ts';
 import { getFolderHost, listFolderHosts } from './swarm/folder-nodes.ts';
+import { writeArchived } from './write-archived.ts';
 
 export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { settings } = journal.ctx.deps;
@@ -26,18 +22,6 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     const found = manifest.payloads.find((payload) => payload.kind === kind && payload.name === name);
     if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
     return found;
-  };
-  const findPart = (payload: PayloadRecord): PayloadPart | undefined =>
-    journal.plan.parts?.find(({ kind, name }) => kind === payload.kind && name === payload.name)?.part;
-  const write = async (host: Payloads, ...[open, into, options]: Parameters<Payloads['write']>) => {
-    const label = into.kind === 'volume' ? `volume ${into.name}` : `folder ${basename(into.path)}`;
-    const written = await journal.withProgress((report) =>
-      host.write(open, into, {
-        ...options,
-        onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, options.expected.plainBytes),
-      }),
-    );
-    for (const lost of written.notRestored) journal.note(`${label}: not restored: ${lost}`);
   };
   const isStaged = (name: string): boolean => journal.record.staged.includes(name);
   const markStaged = (name: string, kind: string): void =>
@@ -61,13 +45,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     if (staged.payload === null) await payloads.createVolume(volume, signal);
     else {
       const expected = findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload);
-      const open = () => archives.store.readBlob(expected.blob.digest, signal);
-      await write(payloads, open, volume, {
-        signal,
-        expected,
-        part: findPart(expected),
-        assertOwnership: assertLeasesHeld,
-      });
+      await writeArchived(journal, payloads, expected, volume, signal);
     }
     markStaged(staged.name, 'volume');
   }
@@ -82,11 +60,12 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     const expected = findPayload(folder.kind ?? 'bind', folder.payload);
     const host = getFolderHost(journal.ctx.deps, journal.plan, folder.path);
     const extract = (staging: string) =>
-      write(
+      writeArchived(
+        journal,
         requireArchiveTools(host).payloads,
-        () => archives.store.readBlob(expected.blob.digest, signal),
+        expected,
         { kind: 'folder', path: staging, within: tree },
-        { signal, expected, part: findPart(expected), assertOwnership: assertLeasesHeld },
+        signal,
       );
     await stagePath(journal, folder, expected, extract, signal);
     if (!folder.isFile) await restoreSealedIn(host, journal.plan.made, folder.path, path);

@@ -2,7 +2,7 @@
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { Programs } from '../../process/run.ts';
 import type { ApiClient } from '../api/client.ts';
-import { buildImageArchive, type ImageArchive, OWN_ARCHITECTURE } from './image-archive.ts';
+import { buildImageArchive, type ImageArchive, type ImageKind, OWN_ARCHITECTURE } from './image-archive.ts';
 
 const LOAD_TIMEOUT_MS = 300_000;
 
@@ -14,12 +14,12 @@ export interface HelperImageOptions {
   readonly configured: string | null;
 }
 
-/** All nodes share one archive. */
-let archive: Promise<ImageArchive> | null = null;
+/** All nodes share one archive of each kind. */
+const archives = new Map<ImageKind, Promise<ImageArchive>>();
 
 export class HelperImage {
   readonly #options: HelperImageOptions;
-  #pending: Promise<string> | null = null;
+  readonly #pending = new Map<ImageKind, Promise<string>>();
 
   constructor(options: HelperImageOptions) {
     this.#options = options;
@@ -29,11 +29,10 @@ export class HelperImage {
    * Returns the name of an image that is on the engine now. Call it before each use, because `docker system prune`
    * removes the image. Throws HELPER_IMAGE_UNAVAILABLE, or the engine's error.
    */
-  ensure(): Promise<string> {
-    this.#pending ??= this.#ensure().finally(() => {
-      this.#pending = null;
-    });
-    return this.#pending;
+  ensure(kind: ImageKind = 'files'): Promise<string> {
+    const pending = this.#pending.get(kind) ?? this.#ensure(kind).finally(() => this.#pending.delete(kind));
+    this.#pending.set(kind, pending);
+    return pending;
   }
 
   /** Throws the engine's error if it cannot tell. */
@@ -57,27 +56,34 @@ export class HelperImage {
     );
   }
 
-  async #ensure(): Promise<string> {
+  async #ensure(kind: ImageKind, isRepeated = false): Promise<string> {
     const { client, run, configured } = this.#options;
     if (configured !== null) {
       if (await this.#isPresent(configured)) return configured;
       throw this.createFault(`${configured} is not on the node`);
     }
-    archive ??= buildImageArchive(run);
+    const archive = archives.get(kind) ?? buildImageArchive(run, kind);
+    archives.set(kind, archive);
     const { name, pack } = await archive.catch((error: Error) => {
-      archive = null;
+      archives.delete(kind);
       throw this.createFault(error.message);
     });
     if (await this.#isPresent(name)) return name;
     const { Os, Arch } = await client.json<{ Os: string; Arch: string }>({ method: 'GET', path: '/version' });
     if (Os !== 'linux' || Arch !== OWN_ARCHITECTURE)
       throw this.createFault(`the node is ${Os}/${Arch}, and the controller's programs are linux/${OWN_ARCHITECTURE}`);
+    const packed = await pack().catch((error: Error) => {
+      archives.delete(kind);
+      if (isRepeated) throw this.createFault(error.message);
+    });
+    // An upgrade of the host has replaced a program since the archive was described.
+    if (!packed) return await this.#ensure(kind, true);
     const query = { quiet: true };
     const { body } = await client.send({
       method: 'POST',
       path: '/images/load',
       query,
-      body: pack(),
+      body: packed,
       deadlineMs: LOAD_TIMEOUT_MS,
     });
     // The engine reports a failed load in the body of a successful response.

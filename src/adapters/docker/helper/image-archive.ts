@@ -25,20 +25,28 @@ export const OWN_ARCHITECTURE: string =
 const REPOSITORY = 'windlass-helper';
 const RUN_TIMEOUT_MS = 30_000;
 
+/** restic is several times the size of all other programs, so only the nodes that need it get the image that has it. */
+export type ImageKind = 'files' | 'restic';
+
 export interface ImageArchive {
   /** The tag is derived from the content. */
   readonly name: string;
   /** The input of `docker load`. The image ID depends only on the content, so concurrent loads give one image. */
-  pack(): Buffer;
+  pack(): Promise<Buffer>;
 }
 
 /** Throws an Error whose message names what the controller lacks. */
-export async function buildImageArchive(run: Programs['run']): Promise<ImageArchive> {
+export async function buildImageArchive(run: Programs['run'], kind: ImageKind): Promise<ImageArchive> {
   if (process.platform !== 'linux') throw new Error('the controller does not run Linux');
   const programs = new Map<string, string>(HELPER_PROGRAMS.map((name) => [name, findProgram(name)]));
   for (const name of OPTIONAL_PROGRAMS) {
     const path = locateProgram(name);
     if (path !== undefined) programs.set(name, path);
+  }
+  if (kind === 'restic') {
+    // This must be the restic that the controller itself runs.
+    programs.set('restic', findProgram('restic', listPathFolders()));
+    programs.set('sh', findProgram('sh'));
   }
   const readOutput = (program: string, args: readonly string[]): Promise<string> =>
     run({
@@ -56,36 +64,44 @@ export async function buildImageArchive(run: Programs['run']): Promise<ImageArch
   const libraries = [
     ...new Set([...linked.matchAll(/^\s+(?:\S+ => )?(\/\S+) \(0x/gm)].map((match) => match[1]!)),
   ].sort();
-  const layer = packTar([
-    ...(await readPrograms(programs)),
-    ...(await Promise.all(libraries.map((path) => readEntry(path, path)))),
-  ]);
+  // The layer is read again for each load, because it is too large to keep.
+  const packLayer = async (): Promise<Buffer> =>
+    packTar([
+      ...(await readPrograms(programs)),
+      ...(await Promise.all(libraries.map((path) => readEntry(path, path)))),
+    ]);
+  const layerDigest = sha256Hex(await packLayer());
   // The image has no cache for the dynamic linker.
   const libraryPath = [...new Set(libraries.map((path) => dirname(path)))].join(':');
   const config = encodeJson({
     architecture: OWN_ARCHITECTURE,
     os: 'linux',
     config: { Env: ['PATH=/usr/bin', `LD_LIBRARY_PATH=${libraryPath}`] },
-    rootfs: { type: 'layers', diff_ids: [`sha256:${sha256Hex(layer)}`] },
+    rootfs: { type: 'layers', diff_ids: [`sha256:${layerDigest}`] },
   });
   const name = `${REPOSITORY}:${sha256Hex(config).slice(0, 16)}`;
   const manifest = encodeJson([{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }]);
-  const files = Object.entries({ 'manifest.json': manifest, 'config.json': config, 'layer.tar': layer });
-  return { name, pack: () => packTar(files.map(([path, content]) => ({ path, kind: 'file', content }))) };
+  async function pack(): Promise<Buffer> {
+    const layer = await packLayer();
+    if (sha256Hex(layer) !== layerDigest) throw new Error("the controller's programs have changed");
+    const files = Object.entries({ 'manifest.json': manifest, 'config.json': config, 'layer.tar': layer });
+    return packTar(files.map(([path, content]) => ({ path, kind: 'file', content })));
+  }
+  return { name, pack };
 }
 
-function findProgram(name: string): string {
-  const path = locateProgram(name);
+const listPathFolders = (): string[] => (process.env['PATH'] ?? '').split(':').filter((folder) => isAbsolute(folder));
+
+function findProgram(name: string, folders?: readonly string[]): string {
+  const path = locateProgram(name, folders);
   if (path === undefined) throw new Error(`the controller has no \`${name}\``);
   return path;
 }
 
-function locateProgram(name: string): string | undefined {
-  const folders = [
-    '/usr/bin',
-    '/bin',
-    ...(process.env['PATH'] ?? '').split(':').filter((folder) => isAbsolute(folder)),
-  ];
+function locateProgram(
+  name: string,
+  folders: readonly string[] = ['/usr/bin', '/bin', ...listPathFolders()],
+): string | undefined {
   // Where uutils is the default, Ubuntu keeps the GNU programs under names such as `gnustat`.
   return folders
     .flatMap((folder) => [join(folder, `gnu${name}`), join(folder, name)])

@@ -1,6 +1,6 @@
 // Sends each call about a volume or folder to the node that holds it, so that backups and restores need not know
 // about the cluster.
-import { ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { NewVolume, PayloadSource, Payloads } from '../../../ports/payloads.ts';
@@ -20,6 +20,11 @@ function toSwarmVolume(volume: NewVolume): NewVolume {
   const project = volume.labels?.['com.docker.compose.project'];
   const others = Object.entries(volume.labels ?? {}).filter(([name]) => !name.startsWith('com.docker.compose.'));
   return { ...volume, labels: { ...Object.fromEntries(others), ...(project ? { [NAMESPACE_LABEL]: project } : {}) } };
+}
+
+export function requireTreeWriter(payloads: Payloads): NonNullable<Payloads['writeTree']> {
+  if (payloads.writeTree) return payloads.writeTree.bind(payloads);
+  throw new Fault('PAYLOAD_NO_WAY', 'cannot restore a restic snapshot on this node', { data: { needsRestic: true } });
 }
 
 /** `holders` are all the nodes that `findHolder` can return. */
@@ -48,6 +53,10 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     measureData: async (location, signal) => forLocation(location).measureData(location, signal),
     write: async (open, target, options) =>
       forLocation(target).write(open, target.kind === 'volume' ? toSwarmVolume(target) : target, options),
+    openCapture: async (source, options) =>
+      (await forLocation(source).openCapture?.(source, options)) ?? { obstacle: 'its node cannot run restic' },
+    writeTree: async (tree, target, options) =>
+      requireTreeWriter(forLocation(target))(tree, target.kind === 'volume' ? toSwarmVolume(target) : target, options),
     createVolume: async (volume, signal) => forVolume(volume.name).createVolume(toSwarmVolume(volume), signal),
     removeVolume: async (name, signal) => removeNodeVolume(findHolder(name), name, signal),
     inspectVolume: async (name, signal) => forVolume(name).inspectVolume(name, signal),

@@ -1,0 +1,115 @@
+// Checks an index from a node before it is stored. restic believes every index, so adding a false one would spoil older
+// backups: it could make the repository unreadable, or name a bad copy of a blob, which a prune might keep instead of
+// the good one.
+import { sha256Hex } from '../../../core/archive/canonical-json.ts';
+import { Fault } from '../../../core/fault.ts';
+import { isMap, parseJsonMap } from '../../../core/json.ts';
+import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
+import type { RepositoryKey } from '../repository-key.ts';
+
+/** This many hex digits of an ID fit into a number. A chance match only costs the check of one blob. */
+const PREFIX_DIGITS = 13;
+const QUOTED_ID = new RegExp(`"([0-9a-f]{${PREFIX_DIGITS}})[0-9a-f]{${64 - PREFIX_DIGITS}}"`, 'g');
+const BLOB_FIELDS = ['id', 'type', 'offset', 'length', 'uncompressed_length'];
+
+interface IndexedBlob {
+  readonly pack: string;
+  readonly id: string;
+  readonly offset: number;
+  readonly length: number;
+  /** Undefined for a blob that is not compressed. */
+  readonly plainLength: number | undefined;
+}
+
+export class IndexGuard {
+  readonly #files: RepositoryFiles;
+  readonly #key: RepositoryKey;
+  readonly #olderIndexes: readonly string[];
+  /** The sorted prefixes of all IDs in each older index, which take 8 bytes for each blob. */
+  #olderIds: Float64Array | null = null;
+
+  /** `olderIndexes` are the IDs of the indexes that `files` had before this backup. */
+  constructor(files: RepositoryFiles, key: RepositoryKey, olderIndexes: readonly string[]) {
+    this.#files = files;
+    this.#key = key;
+    this.#olderIndexes = olderIndexes;
+  }
+
+  /** `packSizes` has the packs that this backup has stored. Throws ARCHIVE_DENIED. */
+  async check(index: Uint8Array, packSizes: ReadonlyMap<string, number>): Promise<void> {
+    const blobs = parseIndex(this.#key.unseal(index) ?? '', packSizes);
+    if (blobs === null) throw this.#refusedFault('is malformed, or describes packs that this backup has not sent');
+    this.#olderIds ??= await this.#readOlderIds();
+    for (const blob of blobs)
+      if (includesSorted(this.#olderIds, toPrefix(blob.id)) && !(await this.#isIntact(blob)))
+        throw this.#refusedFault(`names other data as the stored blob ${blob.id}`);
+  }
+
+  async #readOlderIds(): Promise<Float64Array> {
+    const parts: Float64Array[] = [];
+    for (const id of this.#olderIndexes) {
+      const bytes = await this.#files.read(toFilePath('index/', id), 0, MAX_FILE_BYTES);
+      const text = bytes && this.#key.unseal(bytes);
+      if (text === null) throw new Fault('ARCHIVE_DAMAGED', `${this.#files.url}index/${id} is missing or damaged`);
+      parts.push(Float64Array.from(text.matchAll(QUOTED_ID), (match) => toPrefix(match[1]!)));
+    }
+    const ids = new Float64Array(parts.reduce((sum, part) => sum + part.length, 0));
+    let offset = 0;
+    for (const part of parts) {
+      ids.set(part, offset);
+      offset += part.length;
+    }
+    return ids.sort();
+  }
+
+  async #isIntact({ pack, id, offset, length, plainLength }: IndexedBlob): Promise<boolean> {
+    const bytes = await this.#files.read(toFilePath('data/', pack), offset, length);
+    const plain = bytes && this.#key.unsealBlob(bytes, plainLength !== undefined);
+    return plain !== null && plain.length === (plainLength ?? plain.length) && sha256Hex(plain) === id;
+  }
+
+  #refusedFault(problem: string): Fault {
+    return new Fault('ARCHIVE_DENIED', `refused an index that the node sent for ${this.#files.url}: it ${problem}`);
+  }
+}
+
+/** Accepts only what restic writes, because Go would read a repeated or differently spelled field in its own way. */
+function parseIndex(text: string, packSizes: ReadonlyMap<string, number>): readonly IndexedBlob[] | null {
+  const index = parseJsonMap(text);
+  if (!hasOnly(index, ['packs']) || JSON.stringify(index) !== text.trimEnd() || !Array.isArray(index['packs']))
+    return null;
+  const found: IndexedBlob[] = [];
+  for (const entry of index['packs'] as readonly unknown[]) {
+    if (!hasOnly(entry, ['id', 'blobs'])) return null;
+    const { id: pack, blobs } = entry;
+    if (typeof pack !== 'string' || !Array.isArray(blobs)) return null;
+    for (const blob of blobs as readonly unknown[]) {
+      if (!hasOnly(blob, BLOB_FIELDS)) return null;
+      const { id, type, offset, length, uncompressed_length: plainLength } = blob;
+      if (typeof id !== 'string' || !ID.test(id) || (type !== 'data' && type !== 'tree')) return null;
+      if (!isSize(offset) || !isSize(length) || !(plainLength === undefined || isSize(plainLength))) return null;
+      if (length === 0 || offset + length > (packSizes.get(pack) ?? 0)) return null;
+      found.push({ pack, id, offset, length, plainLength: plainLength || undefined });
+    }
+  }
+  return found;
+}
+
+const hasOnly = (value: unknown, fields: readonly string[]): value is Record<string, unknown> =>
+  isMap(value) && Object.keys(value).every((field) => fields.includes(field));
+
+const isSize = (value: unknown): value is number =>
+  typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 32;
+
+const toPrefix = (id: string): number => Number.parseInt(id.slice(0, PREFIX_DIGITS), 16);
+
+function includesSorted(values: Float64Array, wanted: number): boolean {
+  let [low, high] = [0, values.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (values[middle]! < wanted) low = middle + 1;
+    else high = middle;
+  }
+  return values[low] === wanted;
+}

@@ -1,0 +1,65 @@
+// Finds the snapshot that a pass compares the files with, and says which of its files must be read again. restic skips
+// a file whose size, inode and timestamps equal the parent's, but a write through mmap need not change a timestamp.
+import { sha256Hex } from '../../../core/archive/canonical-json.ts';
+import { TREE_ROOT } from '../../../ports/trees.ts';
+import type { SnapshotFile } from '../repository-key.ts';
+import type { Period } from './scan-place.ts';
+
+const DAY_MS = 86_400_000;
+/** Each place has its own interval in this range, so that a fleet does not read everything in the same night. */
+const FULL_READ_DAYS = { min: 25, spread: 10 };
+/** restic compares every path with every pattern. */
+const MAX_PATTERNS = 2_000;
+
+export interface Parent {
+  readonly tree: string;
+  /** When every file was last read, by this host's clock. */
+  readonly readAtMs: number;
+  /** Set if the data was in use during the pass. A file whose ctime lies in the period may differ from its copy. */
+  readonly inUse: Period | null;
+}
+
+export const formatParentTags = ({ readAtMs, inUse }: Parent): readonly string[] => [
+  `read=${readAtMs}`,
+  ...(inUse ? [`in-use=${inUse.fromMs}-${inUse.toMs}`] : []),
+];
+
+/** Returns the newest snapshot of the place. That of another stack, node or place would make restic read everything. */
+export function findParent(snapshots: readonly SnapshotFile[], place: string): Parent | null {
+  const newest = snapshots
+    .filter(({ hostname }) => hostname === place)
+    .sort((a, b) => a.atMs - b.atMs)
+    .at(-1);
+  if (newest === undefined) return null;
+  const findTag = (pattern: RegExp): readonly number[] =>
+    newest.tags.flatMap((tag) => pattern.exec(tag)?.slice(1).map(Number) ?? []);
+  const [[readAtMs = 0], [fromMs, toMs]] = [findTag(/^read=(\d+)$/), findTag(/^in-use=(\d+)-(\d+)$/)];
+  return { tree: newest.tree, readAtMs, inUse: fromMs === undefined || toMs === undefined ? null : { fromMs, toMs } };
+}
+
+/** A full read finds the changes that left no trace in the metadata, such as those to a disk that was offline. */
+export function isFullReadDue({ readAtMs }: Parent, place: string, nowMs: number): boolean {
+  const days = FULL_READ_DAYS.min + (Number.parseInt(sha256Hex(place).slice(0, 4), 16) % FULL_READ_DAYS.spread);
+  return Math.abs(nowMs - readAtMs) > days * DAY_MS;
+}
+
+/** Collects files as restic patterns. A pattern that matches more only costs a needless read. */
+export class DoubtfulFiles {
+  patterns = new Set<string>();
+  sizeBytes = 0;
+  #maxDepth = 64;
+
+  add(path: string, sizeBytes: number): void {
+    this.sizeBytes += sizeBytes;
+    // restic expands variables in a file of patterns, and trims its lines.
+    this.patterns.add(this.#shorten(`${TREE_ROOT}/${path.replace(/[^\p{L}\p{N}/._-]+/gu, '*')}`));
+    while (this.patterns.size > MAX_PATTERNS) {
+      this.#maxDepth--;
+      this.patterns = new Set(this.patterns.values().map((pattern) => this.#shorten(pattern)));
+    }
+  }
+
+  #shorten(pattern: string): string {
+    return this.#maxDepth === 0 ? `${TREE_ROOT}/*` : pattern.split('/', this.#maxDepth + 2).join('/');
+  }
+}

@@ -1,0 +1,263 @@
+// Runs restic in a helper container that has one volume or folder mounted and no network. restic starts a relay in
+// place of rclone, and speaks its REST protocol through the relay and the command's own streams to this process.
+import { Duplex } from 'node:stream';
+import { Fault } from '../../../core/fault.ts';
+import { getAt, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
+import { type RepositoryFiles, TREE_ROOT } from '../../../ports/trees.ts';
+import { toAbortFault } from '../../docker/api/client.ts';
+import { HELPER_TMP } from '../../docker/helper/container-request.ts';
+import type { DataSession, HelperContainers } from '../../docker/helper/helper-containers.ts';
+import type { HelperProcess } from '../../docker/helper/helper-process.ts';
+import { streamWithStallTimeout, withStallTimeout } from '../../payload/stall-timeout.ts';
+import { toBind } from '../../payload/transports/helper-container.ts';
+import { describePayloadLocation, type PayloadLocation } from '../../payload/transports/transport.ts';
+import { RestBridge } from '../rest-bridge.ts';
+
+/** Both scripts are constant. The first moves the command's streams to 3 and 4, and restic's output to standard error. */
+const START_SCRIPT = 'exec restic "$@" 3<&0 4>&1 </dev/null >&2';
+/** restic waits until its relay has closed standard error, and the engine waits until nothing holds the output open. */
+const RELAY_SCRIPT = 'cat <&3 4>&- 2>/dev/null & exec cat >&4';
+/** The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. */
+const RESTIC_COMMAND = [
+  ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2'],
+  ...['sh', '-c', START_SCRIPT, 'restic', '--repo=rclone:', '--insecure-no-password', '--json'],
+  ...['-o', 'rclone.program=sh', '-o', `rclone.args=-c '${RELAY_SCRIPT}'`, '-o', 'rclone.connections=3'],
+];
+const MIN_MINOR_VERSION = 18;
+const MAX_ERRORS = 20;
+const MAX_ERROR_LENGTH = 500;
+/** Limits work during which restic reports nothing. */
+const SILENT_WORK_MS = 7 * 86_400_000;
+
+export interface ResticNode {
+  readonly helpers: HelperContainers;
+  readonly stallMs: number;
+}
+
+export interface RunOptions {
+  readonly signal: AbortSignal;
+  readonly onStall?: ((message: string) => void) | undefined;
+}
+
+export interface ResticRunOptions extends RunOptions {
+  readonly files: RepositoryFiles;
+  /** Set for a command that reports no progress. */
+  readonly isSilent?: boolean;
+  /** Receives each status and the summary. */
+  readonly onReport?: (report: UnknownMap) => void;
+  /** Receives each error, and returns true if it is harmless. */
+  readonly isHarmless?: (message: string, item: string) => boolean;
+}
+
+export interface ResticResult {
+  readonly exitCode: number;
+  /** The first errors that were not harmless. */
+  readonly errors: readonly string[];
+  /** restic's last words, if it failed. */
+  readonly exitMessage: string;
+  readonly summary: UnknownMap | null;
+}
+
+/** The images whose restic has run on a node. */
+const checkedImages = new WeakMap<HelperContainers, string>();
+
+export class ResticHelper {
+  /** For example `the volume data`. */
+  readonly displayName: string;
+  readonly #session: DataSession;
+  readonly #stallMs: number;
+  readonly #verb: string;
+
+  /** Returns the reason instead, if restic cannot run on the node. */
+  static async open(
+    { helpers, stallMs }: ResticNode,
+    location: PayloadLocation,
+    { access, capabilities }: { readonly access: 'read' | 'write'; readonly capabilities: readonly string[] },
+    signal: AbortSignal,
+  ): Promise<ResticHelper | { readonly obstacle: string }> {
+    let session: DataSession | undefined;
+    try {
+      await helpers.removeAbandoned();
+      const image = await helpers.image.ensure('restic');
+      session = await helpers.openData({ image, binds: [toBind(location, TREE_ROOT, access)], capabilities }, signal);
+      if (checkedImages.get(helpers) !== image) {
+        const { stdout } = await session.run({ command: ['sh', '-c', 'exec restic version'], signal });
+        const [, major, minor] = /^restic (\d+)\.(\d+)/.exec(stdout.toString()) ?? [];
+        if (!(Number(major) > 0 || Number(minor) >= MIN_MINOR_VERSION))
+          throw helpers.image.createFault(`it cannot run restic 0.${MIN_MINOR_VERSION} or newer`);
+        checkedImages.set(helpers, image);
+      }
+      return new ResticHelper(session, describePayloadLocation(location), stallMs, access);
+    } catch (error) {
+      await session?.remove(true);
+      const isRefused = error instanceof Fault && ['HELPER_IMAGE_UNAVAILABLE', 'ENGINE_REFUSED'].includes(error.code);
+      if (isRefused) return { obstacle: error.message };
+      throw error;
+    }
+  }
+
+  private constructor(session: DataSession, displayName: string, stallMs: number, access: 'read' | 'write') {
+    this.#session = session;
+    this.displayName = displayName;
+    this.#stallMs = stallMs;
+    this.#verb = access === 'read' ? 'reading' : 'writing';
+  }
+
+  /** Throws the store's error if there is one, and ARCHIVE_DAMAGED if restic failed after it met a damaged file. */
+  async runRestic(args: readonly string[], options: ResticRunOptions): Promise<ResticResult> {
+    const bridge = new RestBridge(options.files);
+    const signal = AbortSignal.any([options.signal, bridge.failure]);
+    const output = new ResticOutput(options);
+    let activity = Promise.withResolvers<void>();
+    const onErrorLine = (line: string): void => {
+      // The store has its own time limits.
+      if (output.add(line) || bridge.isBusy) activity.resolve();
+    };
+    const command = [...RESTIC_COMMAND, ...args];
+    const child = await this.#session.spawn({ command, signal, hasInput: true, onErrorLine });
+    try {
+      bridge.serveStream(joinStreams(child, () => activity.resolve()));
+      let exitCode: number | undefined;
+      void child.exited.then((exit) => {
+        ({ exitCode } = exit);
+        activity.resolve();
+      });
+      while (exitCode === undefined) {
+        // restic verifies a restore after its summary.
+        if (options.isSilent || output.summary) await this.#awaitProgress(activity.promise, SILENT_WORK_MS);
+        else await this.#awaitProgress(activity.promise, this.#stallMs, options.onStall);
+        activity = Promise.withResolvers<void>();
+      }
+      if (signal.aborted) throw toAbortFault(signal);
+      const failure = child.findFailure();
+      if (failure) throw failure;
+      const { errors, exitMessage, summary } = output;
+      if (exitCode !== 0 && bridge.hasFoundDamage)
+        throw new Fault(
+          'ARCHIVE_DAMAGED',
+          `${options.files.url} has a missing or damaged file: ${errors[0] ?? exitMessage}`,
+        );
+      return { exitCode, errors, exitMessage, summary };
+    } finally {
+      await child.kill();
+      await bridge.drain();
+    }
+  }
+
+  /** Passes on what a command prints, and throws PAYLOAD_FAILED for a failure with an error that is not harmless. */
+  async stream(
+    command: readonly string[],
+    { signal, onStall }: RunOptions,
+    onOutput: (chunk: Buffer) => void,
+    isHarmless: (line: string) => boolean = () => false,
+  ): Promise<void> {
+    let firstError: string | undefined;
+    let hasHarmless = false;
+    const onErrorLine = (line: string): void => {
+      if (isHarmless(line)) hasHarmless = true;
+      else firstError ??= line.slice(0, MAX_ERROR_LENGTH);
+    };
+    const child = await this.#session.spawn({ command, signal, onErrorLine });
+    try {
+      child.stdin.end();
+      const output = child.stdout as AsyncIterable<Buffer>;
+      for await (const chunk of streamWithStallTimeout(output, this.#stallMs, this.#activity, onStall)) onOutput(chunk);
+      const { exitCode } = await child.exited;
+      if (signal.aborted) throw toAbortFault(signal);
+      if (exitCode === 0 || (exitCode === 1 && hasHarmless && firstError === undefined)) return;
+      const reason = firstError ?? `${command[0]} exited with code ${exitCode}`;
+      throw child.findFailure() ?? new Fault('PAYLOAD_FAILED', `${this.#activity} failed: ${reason}`);
+    } finally {
+      await child.kill();
+    }
+  }
+
+  /** Writes all dirty pages of the data's file system to its disk. */
+  sync(options: RunOptions): Promise<void> {
+    return this.stream(['sync', '-f', TREE_ROOT], options, () => {});
+  }
+
+  /** Writes a list of patterns into the container, and returns its path there. */
+  async writePatterns(patterns: Iterable<string>, signal: AbortSignal): Promise<string> {
+    const path = `${HELPER_TMP}/patterns`;
+    const stdin = Buffer.from([...patterns].join('\n'));
+    const { exitCode, stderr } = await this.#session.run({ command: ['dd', `of=${path}`], stdin, signal });
+    if (exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `${this.#activity} failed: ${stderr.trim()}`);
+    return path;
+  }
+
+  /** Ends every program in the container. */
+  remove(hasFailed: boolean): Promise<void> {
+    return this.#session.remove(hasFailed);
+  }
+
+  get #activity(): string {
+    return `${this.#verb} ${this.displayName}`;
+  }
+
+  #awaitProgress(progress: Promise<void>, limitMs: number, onStall?: (message: string) => void): Promise<void> {
+    return withStallTimeout(progress, limitMs, this.#activity, onStall);
+  }
+}
+
+/** Describes a failed run. */
+export const describeFailure = ({ exitCode, errors, exitMessage }: ResticResult): string =>
+  errors.slice(0, 3).join('; ') || exitMessage || `restic exited with code ${exitCode}`;
+
+/** Reads the lines of `restic --json`. */
+class ResticOutput {
+  readonly errors: string[] = [];
+  exitMessage = '';
+  summary: UnknownMap | null = null;
+  readonly #options: ResticRunOptions;
+  #lastProgress = '';
+
+  constructor(options: ResticRunOptions) {
+    this.#options = options;
+  }
+
+  /** Returns whether the line shows progress. restic repeats its status while a read hangs. */
+  add(line: string): boolean {
+    const report = parseJsonMap(line);
+    switch (report?.['message_type']) {
+      case 'status': {
+        this.#options.onReport?.(report);
+        const before = this.#lastProgress;
+        this.#lastProgress = JSON.stringify({ ...report, seconds_elapsed: 0, seconds_remaining: 0 });
+        return before !== this.#lastProgress;
+      }
+      case 'summary':
+        this.summary = report;
+        this.#options.onReport?.(report);
+        return true;
+      case 'exit_error':
+        this.exitMessage = String(report['message']).slice(0, MAX_ERROR_LENGTH);
+        return true;
+      case 'error':
+        this.#addError(String(getAt(report, ['error', 'message'])), String(report['item']));
+        return true;
+      default:
+        if (report === null && line.trim() !== '') this.#addError(line, '');
+        return true;
+    }
+  }
+
+  #addError(message: string, item: string): void {
+    if (!this.#options.isHarmless?.(message, item) && this.errors.length < MAX_ERRORS)
+      this.errors.push(message.slice(0, MAX_ERROR_LENGTH));
+  }
+}
+
+/** Errors of the connection are left out, because the program's exit reports them. */
+function joinStreams({ stdin, stdout }: HelperProcess, onData: () => void): Duplex {
+  const joined = new Duplex({
+    read: () => void stdout.resume(),
+    write: (chunk: Buffer, _encoding, done) => void stdin.write(chunk, () => done()),
+  });
+  stdout.once('end', () => joined.push(null));
+  stdout.on('data', (chunk: Buffer) => {
+    onData();
+    if (!joined.push(chunk)) stdout.pause();
+  });
+  return joined.on('error', () => {});
+}

@@ -1,0 +1,124 @@
+// Measures a volume or folder with GNU find, which is many times faster than restic's own scan, and translates a
+// backup's `exclude` globs for both. The output is summed up as it arrives, so memory use is constant.
+import { createHash } from 'node:crypto';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { Fault } from '../../../core/fault.ts';
+import { TREE_ROOT } from '../../../ports/trees.ts';
+import { splitGlob } from '../../payload/matching-paths.ts';
+import { ENTRY_OVERHEAD_BYTES } from '../../payload/staging/scan-tree.ts';
+import type { ResticHelper, RunOptions } from './restic-helper.ts';
+
+const ENTRY_FORMAT = '%y %s %b %n %U %G %m %C@\\0';
+/** Follows the entry of a device, a socket or a file that changed in the period. */
+const PATH_FORMAT = '/%P\\0';
+const MAX_RECORD_LENGTH = 64 * 1024;
+const MAX_SOCKETS = 1_000;
+const MAX_OWNERS = 65_536;
+/** The parts of a glob that mean the same to tar, find and restic. */
+const PORTABLE_GLOB = /^(?:[^\\[]|\\[^/]|\[[!^]?(?:[\w.](?:-\w)?)+\])+$/;
+
+/** By the node's clock. */
+export interface Period {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export interface PlaceScan {
+  entryCount: number;
+  /** The size of all files, with hard links counted once. */
+  contentBytes: number;
+  /** What restic counts as it reads: hard links and holes in full. */
+  readBytes: number;
+  /** An estimate of the size of a tar, so that backups of both formats can be compared. */
+  plainBytes: number;
+  root: PayloadRecord['root'];
+  hasSetuid: boolean;
+  firstDevice: string | null;
+  readonly sockets: string[];
+  readonly owners: { readonly uid: Set<number>; readonly gid: Set<number> };
+  /** Differs after a change to anything but a folder. */
+  digest: string;
+}
+
+export interface ScanOptions extends RunOptions {
+  readonly exclude: readonly string[];
+  /** Asks for the files whose ctime lies in a period. Paths are relative to the root. */
+  readonly changed?: (Period & { onFile(path: string, sizeBytes: number): void }) | null;
+}
+
+/** Returns null if restic might leave out other paths than tar does. */
+export function toResticExcludes(globs: readonly string[]): readonly string[] | null {
+  if (!globs.every((glob) => PORTABLE_GLOB.test(glob))) return null;
+  // In restic, two stars match any number of folders.
+  const translate = (name: string): string =>
+    name.replace(/\\.|\[!|\*+/g, (part) => (part === '[!' ? '[^' : part.startsWith('*') ? '*' : part));
+  return globs.map((glob) => `--exclude=${[TREE_ROOT, ...splitGlob(glob).map(translate)].join('/')}`);
+}
+
+export async function scanPlace(helper: ResticHelper, options: ScanOptions): Promise<PlaceScan> {
+  const scan: PlaceScan = {
+    ...{ entryCount: 0, contentBytes: 0, readBytes: 0, plainBytes: 0, root: null, hasSetuid: false },
+    ...{ firstDevice: null, sockets: [], owners: { uid: new Set(), gid: new Set() }, digest: '' },
+  };
+  const hash = createHash('sha256');
+  let [rest, lastType, lastSize] = ['', '', 0];
+
+  function addEntry(record: string): string {
+    const [type = '', size, blocks, links, uid, gid, mode = '', ctime] = record.split(' ');
+    [lastType, lastSize] = [type, Number(size)];
+    if (type === 's') return '';
+    scan.entryCount++;
+    scan.root ??= { uid: Number(uid), gid: Number(gid), mode: mode.padStart(4, '0') };
+    if (scan.owners.uid.size < MAX_OWNERS) scan.owners.uid.add(Number(uid));
+    if (scan.owners.gid.size < MAX_OWNERS) scan.owners.gid.add(Number(gid));
+    scan.plainBytes += ENTRY_OVERHEAD_BYTES;
+    if (type === 'f') {
+      const share = 1 / Math.max(1, Number(links));
+      scan.readBytes += lastSize;
+      scan.contentBytes += lastSize * share;
+      scan.plainBytes += Math.min(lastSize, Number(blocks) * 512) * share;
+      scan.hasSetuid ||= mode.length === 4 && mode >= '2000';
+    }
+    return type === 'd' ? '' : `${size} ${ctime}\n`;
+  }
+
+  function addPath(record: string): string {
+    const path = Buffer.from(record.slice(1), 'latin1').toString();
+    if (lastType === 'f') options.changed?.onFile(path, lastSize);
+    else if (lastType !== 's') scan.firstDevice ??= path;
+    else if (scan.sockets.length < MAX_SOCKETS) scan.sockets.push(path);
+    return '';
+  }
+
+  const failedFault = (problem: string): Fault =>
+    new Fault('PAYLOAD_FAILED', `cannot scan ${helper.displayName}: ${problem}`);
+  function onOutput(chunk: Buffer): void {
+    const records = (rest + chunk.toString('latin1')).split('\0');
+    rest = records.pop()!;
+    if (rest.length > MAX_RECORD_LENGTH) throw failedFault(`a path is longer than ${MAX_RECORD_LENGTH} bytes`);
+    hash.update(records.map((record) => (record.startsWith('/') ? addPath(record) : addEntry(record))).join(''));
+  }
+  await helper.stream(buildFindCommand(options), options, onOutput, (line) =>
+    line.endsWith(': No such file or directory'),
+  );
+  if (rest !== '' || scan.entryCount === 0 || !Number.isFinite(scan.plainBytes))
+    throw failedFault('the list of its files is incomplete');
+  const [contentBytes, plainBytes] = [Math.round(scan.contentBytes), Math.round(scan.plainBytes)];
+  return { ...scan, contentBytes, plainBytes, digest: hash.digest('hex') };
+}
+
+function buildFindCommand({ exclude, changed }: ScanOptions): readonly string[] {
+  // The wildcards of `-path` match a slash, so deeper paths are ruled out.
+  const pruned = exclude.map(splitGlob).flatMap((names) => {
+    const deeper = TREE_ROOT + '/*'.repeat(names.length + 1);
+    return ['-path', [TREE_ROOT, ...names].join('/'), '!', '-path', deeper, '-prune', '-o'];
+  });
+  const toDate = (ms: number): string => `@${(ms / 1000).toFixed(3)}`;
+  const isChanged = changed
+    ? ['-o', '-type', 'f', '-newerct', toDate(changed.fromMs), '!', '-newerct', toDate(changed.toMs)]
+    : [];
+  return [
+    ...['find', TREE_ROOT, '-ignore_readdir_race', ...pruned, '-printf', ENTRY_FORMAT],
+    ...['(', '-type', 'b', '-o', '-type', 'c', '-o', '-type', 's', ...isChanged, ')', '-printf', PATH_FORMAT],
+  ];
+}

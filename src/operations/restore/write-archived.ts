@@ -1,0 +1,84 @@
+// Writes one archived volume or folder into new storage, from a tar or from a restic snapshot.
+import { basename } from 'node:path';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { Fault } from '../../core/fault.ts';
+import { LABELS } from '../../core/state/labels.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import type { Payloads, PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
+import type { StoredTree } from '../../ports/trees.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
+import { requireArchiveTools, requireTrees } from '../archive/read-archive.ts';
+import { requireTreeWriter } from '../backup/swarm/routed-payloads.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+
+const REMOVE_TIMEOUT_MS = 10 * 60_000;
+
+export async function writeArchived(
+  journal: RestoreJournal,
+  host: Payloads,
+  expected: PayloadRecord,
+  target: PayloadTarget,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store } = requireArchiveTools(journal.ctx.deps).archives;
+  const label = target.kind === 'volume' ? `volume ${target.name}` : `folder ${basename(target.path)}`;
+  const written = await journal.withProgress((report) => {
+    const options: WritePayloadOptions = {
+      signal,
+      expected,
+      part: journal.plan.parts?.find(({ kind, name }) => kind === expected.kind && name === expected.name)?.part,
+      assertOwnership: assertLeasesHeld,
+      onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, expected.plainBytes),
+    };
+    if (expected.format !== 'restic')
+      return host.write(() => store.readBlob(expected.blob.digest, signal), target, options);
+    return requireTrees(store).withTree(expected, signal, async (tree) => {
+      try {
+        return await requireTreeWriter(host)(tree, target, options);
+      } catch (error) {
+        if (!needsRestic(error)) throw error;
+        journal.note(`${error.message}; restoring it on another node first`);
+        return await writeThroughOtherNode(journal, host, tree, target, options);
+      }
+    });
+  });
+  for (const lost of written.notRestored) journal.note(`${label}: not restored: ${lost}`);
+}
+
+const needsRestic = (error: unknown): error is Fault => error instanceof Fault && error.data['needsRestic'] === true;
+
+/**
+ * Serves a node that cannot run restic, such as one with another CPU. The snapshot is restored into a temporary volume on
+ * the node that it came from, or else on this host, and sent on as a tar. `restic dump` would lose hard links and pipes.
+ */
+async function writeThroughOtherNode(
+  journal: RestoreJournal,
+  host: Payloads,
+  tree: StoredTree,
+  target: PayloadTarget,
+  options: WritePayloadOptions,
+): Promise<PayloadWritten> {
+  const { ctx, record } = journal;
+  const { signal } = options;
+  const node = ctx.deps.nodePorts?.has(tree.node) && tree.node !== ctx.node.name ? tree.node : LOCAL_NODE;
+  const { payloads } = requireArchiveTools(ctx.unrouted.forNode(node).deps);
+  const volume = {
+    kind: 'volume',
+    name: `windlass-restore-${record.id}`,
+    labels: { [LABELS.restore]: record.id },
+  } as const;
+  const remove = (): Promise<void> => payloads.removeVolume(volume.name, AbortSignal.timeout(REMOVE_TIMEOUT_MS));
+  // An interrupted attempt of this restore may have left the volume.
+  await remove();
+  await requireTreeWriter(payloads)(tree, volume, options);
+  try {
+    // The tar is checked against a record, and two reads of the same data give the same bytes.
+    const read = () => payloads.read(volume, { signal, plain: true });
+    const { stream, done } = read();
+    for await (const _ of stream);
+    const expected = { ...(await done), format: 'tar' } as const;
+    return await host.write(() => read().stream, target, { ...options, part: undefined, expected });
+  } finally {
+    await remove();
+  }
+}
