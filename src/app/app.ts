@@ -37,7 +37,9 @@ import { listFirstBackups } from './protect/first-backups.ts';
 import { proposeProtection } from './protect/protect.ts';
 import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
+import type { checkRequest } from './requests/check.ts';
 import { countRequests } from './requests/count.ts';
+import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
@@ -186,6 +188,10 @@ export class App {
       list: expose(ctx, listRequests),
       count: expose(ctx, countRequests),
       receipt: expose(ctx, getReceipt),
+      follow: expose(ctx, followRequest),
+      check: expose(ctx, async (...args: Parameters<typeof checkRequest>) =>
+        (await import('./requests/check.ts')).checkRequest(...args),
+      ),
       // Loaded on first use, because it needs the signature libraries.
       review: expose(ctx, async (...args: Parameters<typeof reviewRequests>) =>
         (await import('./requests/review.ts')).reviewRequests(...args),

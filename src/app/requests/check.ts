@@ -1,0 +1,55 @@
+// Finds out, before a request is signed, whether the controller on this host would leave it pending.
+import { Fault, type FaultCode } from '../../core/fault.ts';
+import type { Request } from '../../core/spec/kinds/request.ts';
+import { OperationContext } from '../../operations/context.ts';
+import { planRequestOperation } from '../../operations/requests/request-operation.ts';
+import type { Call } from '../call.ts';
+
+/** Someone in trouble is waiting, so a check that takes longer is given up. */
+const CHECK_MS = 60_000;
+
+/** Any other fault may pass by itself, or come from a credential that only the controller has. */
+const LASTING_FAULTS: ReadonlySet<FaultCode> = new Set<FaultCode>([
+  'USAGE',
+  'NOT_FOUND',
+  'PORT_TAKEN',
+  'NAME_TAKEN',
+  'IMAGE_MISSING',
+  'HOST_ACCESS_REFUSED',
+  'ARCHIVE_DAMAGED',
+  'ARCHIVE_HOSTILE',
+  'ARCHIVE_INVALID',
+  'ARCHIVE_TOO_NEW',
+  'ARCHIVE_UNTRUSTED',
+  'ARCHIVE_NO_SPACE',
+  'PAYLOAD_NO_SPACE',
+]);
+
+export interface RequestObstacle {
+  readonly why: string;
+  /** False if the controller may be able to run the request all the same. */
+  readonly isCertain: boolean;
+}
+
+/** Plans the request as the controller will, but reads no archived data and fetches no image. */
+export async function checkRequest(
+  { deps }: OperationContext,
+  { request }: { readonly request: Request },
+  { signal }: Call,
+): Promise<RequestObstacle | null> {
+  if (deps.trust?.ledger?.beginning() === null)
+    return {
+      why: 'the controller has not accepted a commit yet, and ignores all that is signed before that; start it first',
+      isCertain: true,
+    };
+  const ctx = new OperationContext({ ...deps, settings: { ...deps.settings, plansQuickly: true } });
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(CHECK_MS)]);
+  try {
+    const planned = await planRequestOperation(ctx, request, limited);
+    if (planned.kind === 'plan') return null;
+    return { why: planned.why, isCertain: planned.code === undefined || LASTING_FAULTS.has(planned.code) };
+  } catch (error) {
+    if (signal.aborted || !(limited.aborted || error instanceof Fault)) throw error;
+    return { why: `the check did not end within ${CHECK_MS / 1000} s`, isCertain: false };
+  }
+}
