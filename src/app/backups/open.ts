@@ -1,9 +1,11 @@
 // Runs an archive beside its live stack, so that someone can read from it.
 import { Fault } from '../../core/fault.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
+import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type OpenedBackup, type OpenInput, openBackup } from '../../operations/restore/open/open-backup.ts';
 import type { StreamCall } from '../call.ts';
+import { requireStack } from '../stacks/lookup.ts';
 
 export type { OpenedBackup };
 
@@ -14,7 +16,7 @@ const MAX_DURATION_MS = 7 * 86_400_000;
  * Calls `onItem` once the copy is ready, and returns when it is removed. `stop` closes it. No route may call this: the
  * copy shows all archived data, and its addresses exist only on this host.
  */
-export function openStackBackup(
+export async function openStackBackup(
   ctx: OperationContext,
   input: OpenInput,
   { signal, stop, trigger, note, onTransfer, onItem }: StreamCall<OpenedBackup>,
@@ -23,11 +25,14 @@ export function openStackBackup(
     throw new Fault('USAGE', `cannot keep a backup open for ${formatDuration(input.durationMs)}`, {
       data: { cure: `give --for a time from ${formatDuration(MIN_DURATION_MS)} to ${formatDuration(MAX_DURATION_MS)}` },
     });
-  return openBackup(ctx, input, {
-    signal: AbortSignal.any([signal, stop]),
-    trigger,
-    note,
-    onTransfer,
-    onOpened: onItem,
-  });
+  const options = { signal: AbortSignal.any([signal, stop]), trigger, note, onTransfer, onOpened: onItem };
+  try {
+    return await openBackup(ctx, input, options);
+  } catch (error) {
+    // A stack that has left git can still be opened, so its name is doubted only if it has no archive either.
+    const lacksArchive = error instanceof Fault && error.code === 'ARCHIVE_MISSING';
+    if (lacksArchive && (await new ArchiveCatalog(ctx.deps).list(input.stack)).length === 0)
+      await requireStack(ctx, input.stack);
+    throw error;
+  }
 }

@@ -1,5 +1,6 @@
 // Chooses the archives of an opened backup: the stack's own, and for each stack that it needs, one of the same time.
-import { asFault, Fault } from '../../../core/fault.ts';
+import { LATEST } from '../../../core/archive/select-archive.ts';
+import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
 import { findBackupBefore, findClosestBackup } from '../../../core/opened-backup/archive-times.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStoreEntry } from '../../../ports/archive-store.ts';
@@ -45,7 +46,11 @@ export async function chooseArchives(
         },
       );
     };
-  if (archive === undefined) return async () => undefined;
+  if (archive === undefined)
+    return async (name) => {
+      const id = await new ArchiveCatalog(deps).find(LATEST, name).catch(ignoreCodes('ARCHIVE_MISSING'));
+      return id === null ? undefined : { id };
+    };
   const { id, madeAtMs, group } = await findNamedArchive(deps, stack, archive);
   return async (name) => {
     const named = name === stack ? id : group.get(name);
