@@ -1,0 +1,95 @@
+// Tests the choices of `backups open` that need no engine: ports, times and client commands.
+import { execFileSync } from 'node:child_process';
+import { describe, expect, it } from 'vitest';
+import { findBackupBefore, findClosestBackup } from '../../src/core/opened-backup/archive-times.ts';
+import { guessClientKind, listClientCommands } from '../../src/core/opened-backup/client-commands.ts';
+import {
+  assignService,
+  listOtherPorts,
+  listPublishedPorts,
+  parsePortRequest,
+} from '../../src/core/opened-backup/ports.ts';
+import { UsageError } from '../../src/core/usage-error.ts';
+
+describe('ports', () => {
+  it.each([
+    ['80', { service: null, port: 80, localPort: 0 }],
+    ['web:80', { service: 'web', port: 80, localPort: 0 }],
+    ['8081:web:80', { service: 'web', port: 80, localPort: 8081 }],
+    ['127.0.0.1:8081:web:80', { service: 'web', port: 80, localPort: 8081 }],
+  ])('reads %s', (text, request) => expect(parsePortRequest(text)).toEqual(request));
+
+  it.each(['', 'web', 'web:0', 'web:65536', '0:web:80', '0.0.0.0:8081:web:80', 'web:53/udp'])('refuses %j', (text) =>
+    expect(() => parsePortRequest(text)).toThrow(UsageError),
+  );
+
+  it('gives a bare number to the only service that is no database', () => {
+    expect(assignService(parsePortRequest('80'), ['db', 'web'], ['db']).service).toBe('web');
+    expect(assignService(parsePortRequest('5432'), ['db'], ['db']).service).toBe('db');
+  });
+
+  it.each(['80', 'wbe:80'])('refuses %s among several services', (text) => {
+    const assign = () => assignService(parsePortRequest(text), ['api', 'web'], []);
+    expect(assign).toThrow(expect.objectContaining({ code: 'USAGE' }));
+  });
+
+  it('lists each published TCP port once, unless it was named', () => {
+    const ports = [{ target: 80 }, { target: 80, host_ip: '::1' }, { target: 443 }, { target: 53, protocol: 'udp' }];
+    const published = listPublishedPorts({ services: { web: { ports }, db: {} } });
+    expect(listOtherPorts(published, [{ service: 'web', port: 443 }])).toEqual([
+      { service: 'web', port: 80, localPort: 0 },
+    ]);
+  });
+});
+
+describe('the backup of a time', () => {
+  const backups = [30, 10, 20].map((madeAtMs) => ({ id: `at ${madeAtMs}`, madeAtMs }));
+
+  it('is never a later one', () => {
+    expect(findBackupBefore(backups, 29)?.id).toBe('at 20');
+    expect(findBackupBefore(backups, 30)?.id).toBe('at 30');
+    expect(findBackupBefore(backups, 9)).toBeUndefined();
+  });
+
+  it('may be a later one for another stack', () => expect(findClosestBackup(backups, 29)?.id).toBe('at 30'));
+});
+
+describe('client commands', () => {
+  const isSecret = (value: string): boolean => value.startsWith('hidden');
+
+  it.each([
+    ['postgres:17-alpine', 'postgres'],
+    ['lscr.io/linuxserver/mariadb@sha256:00', 'mariadb'],
+    ['prometheuscommunity/postgres-exporter', undefined],
+  ])('take %s for %s', (image, kind) => expect(guessClientKind(image)).toBe(kind));
+
+  it('start with plain psql', () => {
+    const environment = { POSTGRES_USER: 'app', POSTGRES_DB: 'shop', POSTGRES_PASSWORD: 'word' };
+    expect(listClientCommands('postgres', { environment, isSecret })[0]).toEqual({
+      command: ['psql', '-U', 'app', '-d', 'shop'],
+    });
+  });
+
+  it.each(['postgres', 'mariadb', 'mysql'] as const)('for %s hold no password and no secret name', (kind) => {
+    const environment = {
+      POSTGRES_USER: 'hidden',
+      POSTGRES_DB: 'hidden',
+      POSTGRES_PASSWORD: 'plain',
+      MYSQL_USER: 'hidden',
+      MYSQL_DATABASE: 'hidden',
+      MYSQL_PASSWORD: 'plain',
+      MYSQL_ROOT_PASSWORD: 'plain',
+    };
+    expect(JSON.stringify(listClientCommands(kind, { environment, isSecret }))).not.toMatch(/hidden|plain/);
+  });
+
+  it('read a password from its file and a name from its variable, both as text', () => {
+    const environment = { MARIADB_USER: 'a "b" $(c)', MARIADB_PASSWORD_FILE: '/proc/self/comm' };
+    const { command } = listClientCommands('mariadb', { environment, isSecret })[1]!;
+    // This takes the place of the client. The file gives the name of the program that reads it.
+    const client = ['sh', '-c', 'printf "%s|" "$MYSQL_PWD" "$@"', 'client'];
+    const args = command.slice(1).flatMap((word) => (word === 'mariadb' ? client : word));
+    const env = { ...environment, PATH: process.env['PATH'] };
+    expect(execFileSync(command[0]!, args, { env, encoding: 'utf8' })).toBe('cat|-u|a "b" $(c)|');
+  });
+});
