@@ -1,4 +1,4 @@
-// Shows a node its own repository. During a backup the node can add packs and checked indexes, and during a restore
+// Shows a node its own repository. During a backup the node can add checked packs and indexes, and during a restore
 // nothing. It can never replace or remove a stored file. Its locks and snapshots stay in memory, and the snapshot that
 // is stored in the end is written by this process.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
@@ -9,8 +9,8 @@ import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { MAX_SMALL_FILE_BYTES, type RepositoryKey } from '../repository-key.ts';
-import { IndexGuard } from './index-guard.ts';
 import { copyKeyFiles, SpooledFiles } from './spooled-files.ts';
+import { UploadGuard } from './upload-guard.ts';
 
 /** restic has one snapshot to start from, one that it writes, and two locks while it renews one. */
 const MAX_PRIVATE_FILES = 8;
@@ -38,7 +38,7 @@ export class BackupFiles implements RepositoryFiles {
   readonly #store: RepositoryFiles;
   readonly #key: RepositoryKey;
   /** Null for a node that could change the store anyway. */
-  readonly #guard: IndexGuard | null;
+  readonly #guard: UploadGuard | null;
   /** Has the files that never reach the store, and those that have not reached it yet. */
   readonly #local = new SpooledFiles();
   readonly #indexSizes: Map<string, number>;
@@ -62,7 +62,7 @@ export class BackupFiles implements RepositoryFiles {
     this.#store = store;
     this.#key = key;
     this.#indexSizes = new Map(indexes.map(({ name, sizeBytes }) => [name, sizeBytes]));
-    this.#guard = isTrusted ? null : new IndexGuard(store, key, [...this.#indexSizes.keys()]);
+    this.#guard = isTrusted ? null : new UploadGuard(store, key, [...this.#indexSizes.keys()]);
   }
 
   async getSize(path: string): Promise<number | null> {
@@ -169,7 +169,7 @@ export class BackupFiles implements RepositoryFiles {
   }
 
   async #storeFile(path: string, bytes: Uint8Array): Promise<void> {
-    if (path.startsWith('index/')) await this.#guard?.check(bytes, this.#packSizes);
+    await (path.startsWith('index/') ? this.#guard?.checkIndex(bytes, this.#packSizes) : this.#guard?.checkPack(bytes));
     await this.#store.write(path, bytes);
   }
 }

@@ -1,6 +1,6 @@
-// Checks an index from a node before it is stored. restic believes every index, so adding a false one would spoil older
-// backups: it could make the repository unreadable, or name a bad copy of a blob, which a prune might keep instead of
-// the good one.
+// Checks an index or a pack from a node before it is stored. restic believes every index, and rebuilds indexes from the
+// headers of packs, so adding a false one would spoil older backups: it could make the repository unreadable, or name a
+// bad copy of a blob, which a prune might keep instead of the good one.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isMap, parseJsonMap } from '../../../core/json.ts';
@@ -12,9 +12,11 @@ import type { RepositoryKey } from '../repository-key.ts';
 const PREFIX_DIGITS = 13;
 const QUOTED_ID = new RegExp(`"([0-9a-f]{${PREFIX_DIGITS}})[0-9a-f]{${64 - PREFIX_DIGITS}}"`, 'g');
 const BLOB_FIELDS = ['id', 'type', 'offset', 'length', 'uncompressed_length'];
+/** An entry of a pack's header has a type, a length, the plain length if the type says "compressed", and an ID. */
+const FIRST_COMPRESSED_TYPE = 2;
+const LAST_TYPE = 3;
 
-interface IndexedBlob {
-  readonly pack: string;
+interface PackedBlob {
   readonly id: string;
   readonly offset: number;
   readonly length: number;
@@ -22,12 +24,12 @@ interface IndexedBlob {
   readonly plainLength: number | undefined;
 }
 
-export class IndexGuard {
+export class UploadGuard {
   readonly #files: RepositoryFiles;
   readonly #key: RepositoryKey;
   readonly #olderIndexes: readonly string[];
   /** The sorted prefixes of all IDs in each older index, which take 8 bytes for each blob. */
-  #olderIds: Float64Array | null = null;
+  #olderIds: Promise<Float64Array> | null = null;
 
   /** `olderIndexes` are the IDs of the indexes that `files` had before this backup. */
   constructor(files: RepositoryFiles, key: RepositoryKey, olderIndexes: readonly string[]) {
@@ -37,13 +39,37 @@ export class IndexGuard {
   }
 
   /** `packSizes` has the packs that this backup has stored. Throws ARCHIVE_DENIED. */
-  async check(index: Uint8Array, packSizes: ReadonlyMap<string, number>): Promise<void> {
+  async checkIndex(index: Uint8Array, packSizes: ReadonlyMap<string, number>): Promise<void> {
     const blobs = parseIndex(this.#key.unseal(index) ?? '', packSizes);
-    if (blobs === null) throw this.#refusedFault('is malformed, or describes packs that this backup has not sent');
-    this.#olderIds ??= await this.#readOlderIds();
-    for (const blob of blobs)
-      if (includesSorted(this.#olderIds, toPrefix(blob.id)) && !(await this.#isIntact(blob)))
-        throw this.#refusedFault(`names other data as the stored blob ${blob.id}`);
+    if (blobs === null)
+      throw this.#refusedFault('an index is malformed, or describes packs that this backup has not sent');
+    await this.#checkRepeated(blobs, ({ pack, offset, length }) =>
+      this.#files.read(toFilePath('data/', pack), offset, length),
+    );
+  }
+
+  /** Throws ARCHIVE_DENIED. */
+  async checkPack(pack: Uint8Array): Promise<void> {
+    const blobs = parsePackHeader(Buffer.from(pack.buffer, pack.byteOffset, pack.length), this.#key);
+    if (blobs === null) throw this.#refusedFault('a pack is malformed');
+    await this.#checkRepeated(blobs, async ({ offset, length }) => pack.subarray(offset, offset + length));
+  }
+
+  /** Only a blob that an older backup may use is checked, because decrypting all data would double the work. */
+  async #checkRepeated<T extends PackedBlob>(
+    blobs: readonly T[],
+    read: (blob: T) => Promise<Uint8Array | null>,
+  ): Promise<void> {
+    this.#olderIds ??= this.#readOlderIds();
+    const olderIds = await this.#olderIds;
+    for (const blob of blobs) {
+      const { id, plainLength } = blob;
+      if (!includesSorted(olderIds, toPrefix(id))) continue;
+      const bytes = await read(blob);
+      const plain = bytes && this.#key.unsealBlob(bytes, plainLength !== undefined);
+      if (plain === null || plain.length !== (plainLength ?? plain.length) || sha256Hex(plain) !== id)
+        throw this.#refusedFault(`it names other data as the stored blob ${id}`);
+    }
   }
 
   async #readOlderIds(): Promise<Float64Array> {
@@ -63,15 +89,32 @@ export class IndexGuard {
     return ids.sort();
   }
 
-  async #isIntact({ pack, id, offset, length, plainLength }: IndexedBlob): Promise<boolean> {
-    const bytes = await this.#files.read(toFilePath('data/', pack), offset, length);
-    const plain = bytes && this.#key.unsealBlob(bytes, plainLength !== undefined);
-    return plain !== null && plain.length === (plainLength ?? plain.length) && sha256Hex(plain) === id;
-  }
-
   #refusedFault(problem: string): Fault {
-    return new Fault('ARCHIVE_DENIED', `refused an index that the node sent for ${this.#files.url}: it ${problem}`);
+    return new Fault('ARCHIVE_DENIED', `refused what the node sent for ${this.#files.url}: ${problem}`);
   }
+}
+
+type IndexedBlob = PackedBlob & { readonly pack: string };
+
+/** A pack has its blobs, then its encrypted header, and then the header's length in four bytes. */
+function parsePackHeader(pack: Buffer, key: RepositoryKey): readonly PackedBlob[] | null {
+  const headerStart = pack.length < 4 ? -1 : pack.length - 4 - pack.readUInt32LE(pack.length - 4);
+  const header = headerStart < 0 ? null : key.unsealBlob(pack.subarray(headerStart, -4), false);
+  if (header === null) return null;
+  const blobs: PackedBlob[] = [];
+  let offset = 0;
+  for (let position = 0; position < header.length; ) {
+    const type = header[position]!;
+    const isCompressed = type >= FIRST_COMPRESSED_TYPE;
+    const end = position + (isCompressed ? 41 : 37);
+    if (type > LAST_TYPE || end > header.length) return null;
+    const length = header.readUInt32LE(position + 1);
+    const plainLength = (isCompressed && header.readUInt32LE(position + 5)) || undefined;
+    blobs.push({ id: header.toString('hex', end - 32, end), offset, length, plainLength });
+    offset += length;
+    position = end;
+  }
+  return offset === headerStart ? blobs : null;
 }
 
 /** Accepts only what restic writes, because Go would read a repeated or differently spelled field in its own way. */
