@@ -20,9 +20,9 @@ const HEAD = 'apiVersion: windlass/v1\n';
 /** `copy` is the copy that a backup takes in advance, and `write` fills the volume of a drill or rehearsal. */
 export type SlowStep = 'copy' | 'read' | 'store' | 'write' | 'replicate';
 
-/** A backup stops `db`, which has the data, and leaves `web` running. */
+/** A backup stops `db`, which has the data, and leaves `web` running. A new label alone would skip the gate. */
 export const compose = (version: number): string => `services:
-  web: { image: "windlass-test/web:1", labels: { version: "${version}" }, healthcheck: { test: [CMD, "true"] } }
+  web: { image: "windlass-test/web:1", labels: { version: "${version}" }, environment: { VERSION: "${version}" }, healthcheck: { test: [CMD, "true"] } }
   db: { image: "windlass-test/busybox:1", volumes: ["data:/data"] }
 volumes: { data: {} }
 `;
