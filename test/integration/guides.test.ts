@@ -19,6 +19,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
+  [TRIAL, 'guides/get-one-record-back.md'],
   [TRIAL, 'guides/back-up-a-database.md'],
   [TRIAL, 'guides/protect-all-stacks.md'],
   [TRIAL, NOTES, 'guides/handle-data-left-behind.md'],

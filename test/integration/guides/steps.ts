@@ -21,6 +21,8 @@ export type Step = FileStep | CommandStep;
  * - An `sh` block is one command that must succeed.
  * - In a `console` block, each `$ ` line is a command, followed by its output. It must succeed, unless it ends in
  *   `# exits with N`.
+ * - A command that ends in `# keeps running` stays in the foreground of another terminal. A later `console` block that
+ *   starts with `^C` interrupts it, and shows the rest of its output.
  * - A `yaml` block that starts with `# RELATIVE/PATH` is a file to save.
  */
 export function readSteps(page: string): Step[] {
@@ -36,6 +38,7 @@ export function readSteps(page: string): Step[] {
 
 function parseBlock(language: string, body: string): Step[] {
   if (language === 'sh') return [{ command: body, exitCode: 0, shown: '' }];
+  if (language === 'console' && body.startsWith('^C\n')) return [parseTranscript(body)];
   if (language === 'console') return body.split(/^\$ /m).slice(1).map(parseTranscript);
   const path = /^# (\w\S*)\n/.exec(body)?.[1];
   return language === 'yaml' && path !== undefined ? [{ path, text: body }] : [];
