@@ -63,7 +63,7 @@ async function main(): Promise<number> {
     io,
     argv,
     rawObjects: async () => (await import('./adapters/git/objects/raw-objects.ts')).createRawObjectSource(),
-    clone: async () => (await import('./adapters/git/clone/clone.ts')).openCurrentClone(),
+    clone: async () => (await import('./bootstrap/open-clone.ts')).openCurrentClone(),
     hasState: async (flags) => (await import('./bootstrap/open-app.ts')).hasState(flags),
     hasNodes: async (flags) => (await import('./bootstrap/open-app.ts')).hasNodes(flags),
     connectForge: async (url, readCredential) =>

@@ -118,7 +118,7 @@ export function buildFetchEnvironment(
   return environment;
 }
 
-function buildHeaderVariables(url: string, credentials: Credentials): Record<string, string> {
+export function buildHeaderVariables(url: string, credentials: Credentials): Record<string, string> {
   const header = buildAuthorizationHeader(credentials);
   if (header === null) return {};
   return {

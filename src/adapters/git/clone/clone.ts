@@ -16,7 +16,6 @@ import type {
 } from '../../../ports/clone.ts';
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import type { StatusReader } from '../../../ports/status-ref.ts';
-import { run } from '../../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
@@ -63,9 +62,6 @@ export async function openClone(options: CloneOptions): Promise<Clone> {
   const atTop = { ...system, folder: top };
   return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, openCloneGit(atTop), atTop);
 }
-
-/** Opens the clone that contains the current directory, with this process's environment. */
-export const openCurrentClone = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
 
 const trimNewline = (text: string): string => text.replace(/\n$/, '');
 

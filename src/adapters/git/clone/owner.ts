@@ -35,8 +35,8 @@ export async function actAsOwner(options: CloneOptions): Promise<CloneOptions> {
   if ((await readOutput(run, 'setpriv', [...switchUser, 'test', '-x', resolve(folder)])) === null) return options;
 
   const isCaller = env['SUDO_UID'] === String(uid);
-  const { TMPDIR: _rootsTemporaryFolder, ...inherited } = env;
-  if (!isCaller) for (const variable of FOLDER_VARIABLES) delete inherited[variable];
+  const withheld = ['TMPDIR', ...(isCaller ? [] : FOLDER_VARIABLES)];
+  const inherited = Object.fromEntries(Object.entries(env).filter(([variable]) => !withheld.includes(variable)));
   const owner: CheckoutOwner = { uid, gid: Number(gid) };
   const runAsOwner = (input: RunInput) =>
     run({ ...input, program: 'setpriv', args: [...switchUser, input.program, ...input.args] });

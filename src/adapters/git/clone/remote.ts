@@ -60,7 +60,7 @@ class GitRemote implements CloneRemote {
 
   async fetch(): Promise<readonly RemoteRef[]> {
     const isShallow = (await this.#git.find(['rev-parse', '--is-shallow-repository'])) === 'true';
-    const { exitCode, stderr } = await this.#runGit([
+    const { exitCode, stderr } = await this.#transfer([
       'fetch',
       '--quiet',
       '--prune',
@@ -89,7 +89,7 @@ class GitRemote implements CloneRemote {
       ...(branch === undefined ? [] : [`${branch.commit}:refs/heads/${branch.name}`]),
       ...tags.map((tag) => `refs/tags/${tag}:refs/tags/${tag}`),
     ];
-    const { exitCode, stderr } = await this.#runGit([
+    const { exitCode, stderr } = await this.#transfer([
       'push',
       '--no-follow-tags',
       '--recurse-submodules=no',
@@ -136,6 +136,14 @@ class GitRemote implements CloneRemote {
       local.has(`refs/tags/${name}`) ? [] : [`update refs/tags/${name} ${oid}\n`],
     );
     if (commands.length > 0) await this.#git.run(['update-ref', '--stdin'], commands.join(''));
+  }
+
+  /** Git cannot ask for a password here. A refusal of the operator's own login is final, and no other is tried. */
+  async #transfer(args: readonly string[]): Promise<Pick<RunOutput, 'exitCode' | 'stderr'>> {
+    const result = await this.#runGit(args);
+    const lacksLogin = result.exitCode !== 0 && /could not read (?:Username|Password)/.test(result.stderr);
+    const env = lacksLogin ? await this.#system.findLogin?.(this.url) : null;
+    return env ? this.#runGit(args, { env }) : result;
   }
 
   async #runGit(

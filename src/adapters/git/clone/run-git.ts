@@ -64,6 +64,8 @@ export interface CloneOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Set if this process is root and `run` starts programs as this account. See `actAsOwner`. */
   readonly owner?: CheckoutOwner | undefined;
+  /** Returns variables that log git in at this URL, for an operator who has stored no password for it. */
+  readonly findLogin?: (url: string) => Promise<Record<string, string> | null>;
 }
 
 export interface CloneGit {
