@@ -32,6 +32,15 @@ export async function lookUpPublished(
   context: CommandContext,
   hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
 ): Promise<PublishedLookup | null> {
+  const lookup = await chooseLookup(context, hasOwnAnswer);
+  for (const line of lookup ? formatStatusReading(lookup.reading) : []) context.io.log(line);
+  return lookup;
+}
+
+async function chooseLookup(
+  context: CommandContext,
+  hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
+): Promise<PublishedLookup | null> {
   if (context.flags['published']) return readLookup(context, null, hasOwnAnswer);
   try {
     return await readLookup(context, await (await context.openApp('state')).system.inspectHost(), hasOwnAnswer);
@@ -61,7 +70,6 @@ async function readLookup(
     if (identity === null || (host.fleet !== null && host.fleet !== identity.fleet)) return null;
   }
   const reading = await readPublishedStatus(clone, Date.now());
-  for (const line of formatStatusReading(reading)) context.io.log(line);
   return { clone, reading, host };
 }
 

@@ -423,7 +423,7 @@ export const FAULTS = {
   },
   SIGNING_FAILED: {
     retry: 'manual',
-    help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. Nothing was pushed',
+    help: 'see the cause above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. Nothing was pushed',
   },
   EDIT_REFUSED: { retry: 'manual', help: 'make the change by hand, or remove the cause and run the command again' },
   CLONE_REFUSED: { retry: 'manual', help: 'fix the problem in your clone and try again; no commit or tag was created' },

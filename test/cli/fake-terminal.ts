@@ -24,7 +24,7 @@ export interface TerminalOptions {
   readonly stop?: AbortSignal;
   readonly bundled?: Readonly<Record<string, string>>;
   /** Opens a real installation in place of the simulator. */
-  readonly installation?: Pick<CliOptions, 'open' | 'hasNodes' | 'newHost' | 'setupHost'>;
+  readonly installation?: Pick<CliOptions, 'open' | 'hasState' | 'hasNodes' | 'newHost' | 'setupHost'>;
   readonly clone?: CliOptions['clone'];
   readonly connectForge?: CliOptions['connectForge'];
 }

@@ -1,7 +1,10 @@
 // Resolves and checks the archive that a new request names, using what a controller is known to have.
 
+import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
+import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive } from '../../core/published/document.ts';
 import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { SharedPlace } from '../../core/storage/shared-places.ts';
 import { UsageError } from '../../core/usage-error.ts';
 
@@ -64,20 +67,27 @@ export function findLatestArchive(inventory: ControllerInventory | null, need: A
   throw new UsageError(`${need.stacks.join(', ')} has only safety archives\n  help     name one with --archive ID`);
 }
 
-/** Returns null for a full ID that is not listed, if that proves nothing or `allowsUnknown` is set. */
+/**
+ * Takes an ID, its start, a stack's name or `latest`. Returns null for a full ID that is not listed, if that proves
+ * nothing or `allowsUnknown` is set.
+ */
 export function findArchive(
   inventory: ControllerInventory | null,
   prefix: string,
   need: ArchiveNeed,
   allowsUnknown: boolean,
 ): PublishedArchive | null {
-  if (!/^[0-9a-f]{8,64}$/.test(prefix))
-    throw new UsageError(`--archive takes \`latest\` or 8 to 64 lower-case hex digits, not ${prefix}`);
   const archives = inventory?.archives ?? [];
-  const [archive, ...others] = archives.filter(({ id }) => id.startsWith(prefix));
-  if (others.length > 0)
-    throw new UsageError(`archive ID ${prefix} matches ${others.length + 1} archives; use more digits`);
-  if (archive === undefined) {
+  const [subject, ...others] = need.stacks;
+  const namesSubject =
+    subject !== undefined && others.length === 0 && [subject, getProjectName(subject)].includes(prefix);
+  if (prefix === LATEST || namesSubject) return findLatestArchive(inventory, need);
+  const archive = selectListed(archives, prefix);
+  if (archive === null) {
+    if (!isArchiveIdPrefix(prefix))
+      throw new UsageError(
+        `--archive takes \`latest\`, a stack with a backup, or 8 to 64 lower-case hex digits, not ${prefix}`,
+      );
     const isFull = prefix.length === 64;
     if (isFull && (allowsUnknown || !provesAbsence(inventory, prefix, need))) return null;
     if (!inventory?.archives) throw createUnknownListError();
@@ -100,6 +110,14 @@ export function findArchive(
   );
 }
 
+function selectListed(archives: readonly PublishedArchive[], name: string): PublishedArchive | null {
+  try {
+    return selectArchive(archives, name);
+  } catch (error) {
+    throw error instanceof Fault ? new UsageError(error.message) : error;
+  }
+}
+
 function provesAbsence(inventory: ControllerInventory | null, id: string, need: ArchiveNeed): boolean {
   if (!inventory?.archives || !inventory.isComplete) return false;
   if (inventory.replicaOnly === null || inventory.replicaOnly?.includes(id)) return false;
@@ -111,5 +129,5 @@ const shortenId = (id: string): string => id.slice(0, 12);
 
 const createUnknownListError = (): UsageError =>
   new UsageError(
-    "cannot list the archives: this clone has neither a status document nor the controller's state directory\n  help     pass --archive with the full ID from `windlass backups list -o json` on the controller, or set sources[].status there",
+    "cannot list the archives: this clone has neither a status document nor the controller's state directory\n  help     on the controller's host, run this with sudo. Elsewhere, pass --archive with the full ID from `windlass backups list -o json` on the controller, or set sources[].status there",
   );

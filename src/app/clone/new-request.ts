@@ -2,6 +2,7 @@
 
 import { formatInstant, getRequestOperation } from '../../core/spec/kinds/request.ts';
 import { stringifyDocument } from '../../core/spec/yaml.ts';
+import { type AuthorisationCode, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
 import { getMinDelayMs } from '../../core/trust/policy/policy-rule.ts';
 import { parseRequestPath, type RequestFile, readRequest, requestPath } from '../../core/trust/request/request-file.ts';
 import { findRequestRules, type RequestRules } from '../../core/trust/request/request-rules.ts';
@@ -82,34 +83,47 @@ function generateRequestId(service: CloneService, document: Readonly<Record<stri
     .slice(0, 62 - kind.length - suffix.length - 1)}-${suffix}`;
 }
 
-export function listWarnings(
-  rules: RequestRules,
-  { signing, principal }: Signer,
-  lifetimeMs: number,
-): readonly string[] {
-  const tooSlow = rules.matching.filter(({ rule }) => getMinDelayMs(rule) >= lifetimeMs);
-  return [
-    ...tooSlow.map(
-      ({ index, rule }) =>
-        `rule ${index + 1} waits ${rule.minDelay} after the last approval, but this request expires before then`,
-    ),
-    ...(signing.fingerprint === null ? [] : listSignerWarnings(rules, principal)),
-  ];
+/** Why a request could never run. The fields are printed by `-o json`. */
+export interface RequestRefusal {
+  readonly reason: string;
+  readonly detail: string;
+  readonly help: string;
 }
 
-function listSignerWarnings(rules: RequestRules, principal: string | null): readonly string[] {
-  if (principal === null) return ['your key is not in the policy; the request will be refused'];
-  if (rules.unmatchedStacks.length > 0) return [];
-  if (!rules.requesters.includes(principal))
-    return [`${principal} is not a requester under this rule; the request will be refused`];
-  const unsatisfiable = rules.matching.filter(({ rule }) => {
+/** Some keys cannot be identified until git signs with them, and those are given the benefit of the doubt. */
+export const findKeyRefusal = ({ signing, principal }: Signer): RequestRefusal | null =>
+  signing.fingerprint === null || principal !== null
+    ? null
+    : {
+        reason: 'unknown-key',
+        detail: `your key ${signing.fingerprint} is not in the policy`,
+        help: getTrustHelp('unknown-key'),
+      };
+
+/** Finds what the policy has against this requester, or against the request's lifetime. */
+export function findRuleRefusal(rules: RequestRules, { principal }: Signer, lifetimeMs: number): RequestRefusal | null {
+  const refuse = (reason: AuthorisationCode, detail: string) => ({ reason, detail, help: getTrustHelp(reason) });
+  if (rules.unmatchedStacks.length > 0) return refuse('rule-absent', rules.unmatchedStacks.join(', '));
+  if (lifetimeMs > rules.maxLifetimeMs)
+    return refuse('lifetime-too-long', `at most ${rules.maxLifetimeMs / 3_600_000} h`);
+  if (principal !== null && !rules.requesters.includes(principal))
+    return refuse('requester-not-allowed', `${principal} is not a requester under this rule`);
+  for (const { index, rule } of rules.matching) {
+    if (getMinDelayMs(rule) >= lifetimeMs)
+      return {
+        reason: 'lifetime-too-short',
+        detail: `rule ${index + 1} waits ${rule.minDelay} after the last approval, but this request expires before then`,
+        help: 'Pass a later --expires.',
+      };
     const others = (rule.approvers ?? []).filter((name) => rule.requesterMayApprove === true || name !== principal);
-    return others.length < (rule.threshold ?? 0);
-  });
-  return unsatisfiable.map(
-    ({ index }) =>
-      `rule ${index + 1} requires more approvals than the other approvers can give; another requester must make this request`,
-  );
+    if (principal !== null && others.length < (rule.threshold ?? 0))
+      return {
+        reason: 'too-few-approvers',
+        detail: `rule ${index + 1} requires more approvals than the other approvers can give`,
+        help: 'Another requester must make this request.',
+      };
+  }
+  return null;
 }
 
 /** Whether the principal's own approval meets every rule. */

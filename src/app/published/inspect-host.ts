@@ -6,6 +6,7 @@ export interface HostFacts {
   /** Whether a controller or a deploy has ever accepted a commit in this state directory. */
   readonly isUsed: boolean;
   readonly hasSource: boolean;
+  readonly sourceUrl: string;
   /** The fleet of the configured trust anchor, or null. */
   readonly fleet: string | null;
   /** Whether the settings name an archive store outside of the state directory, which a new host can already list. */
@@ -18,6 +19,7 @@ export function inspectHost({ deps }: OperationContext): HostFacts {
   const isInside = isStrictlyWithin(archives?.directory ?? '', settings.stateDir);
   return {
     isUsed,
+    sourceUrl: deps.source.spec.url,
     hasSource: deps.source.spec.url !== '',
     fleet: trust?.anchor?.fleetId ?? null,
     hasExternalArchives: archives !== null && !isInside,

@@ -56,7 +56,12 @@ describe('the archive of a new request', () => {
     expect(findArchive(inventory, 'cccccccc', shop, false)?.id).toBe(toId('c'));
   });
 
+  it.each(['latest', 'shop'])('may be named %s', (name) => {
+    expect(findArchive(inventory, name, shop, false)?.id).toBe(toId('b'));
+  });
+
   it.each([
+    ["another stack's name", 'blog'],
     ['an ambiguous prefix', 'aaaaaaaa'],
     ['too few digits', 'bbbb'],
     ['an unlisted prefix', '99999999'],

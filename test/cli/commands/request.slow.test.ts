@@ -229,12 +229,13 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('warns about a key that is not in the policy and exits with 5', async () => {
+  it('refuses a key that is not in the policy before it signs', async () => {
+    const before = people.git('rev-parse', 'HEAD');
     const { code, json, err } = await people.runAs('mallory', ...purge());
-    expect(err).toMatch(/warning: .*not in the policy/);
-    expect(err).toMatch(/will not count: unknown-key[\s\S]*git reset --keep HEAD~1/);
+    expect(code).toBe(5);
+    expect(json['refused']).toBe('unknown-key');
     expect(err).toContain(getTrustHelp('unknown-key'));
-    expect([code, json['counts']]).toEqual([5, false]);
+    expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
   it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
@@ -251,9 +252,8 @@ describe('windlass request', () => {
   });
 
   it('exits with 1 if signing fails, and creates neither commit nor branch', async () => {
-    people.sshKey('locked', '-N', 'secret words');
+    people.sh('ssh-keygen', '-q', '-p', '-N', 'secret words', '-f', people.file('anna'));
     people.signAs('anna');
-    people.git('config', 'user.signingkey', people.file('locked.pub'));
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(purge('--yes', '--branch', 'ask'));
     expect([code, /error\[SIGNING_FAILED\]/.test(err)]).toEqual([1, true]);
@@ -341,7 +341,7 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it("warns if the rule's delay exceeds the lifetime or there are too few other approvers", async () => {
+  it("refuses if the rule's delay exceeds the lifetime or there are too few other approvers", async () => {
     replaceFirstPolicy((text) =>
       text
         .replace('# minDelay: 1h', 'minDelay: 1h')
@@ -349,11 +349,13 @@ describe('windlass request', () => {
     );
     people.signAs('cleo');
     expect((await people.windlass(purge('--expires', '30m'))).err).toMatch(
-      /warning: rule 5 waits 1h after the last approval/,
+      /error\[lifetime-too-short\]: rule 5 waits 1h after the last approval/,
     );
     expect((await people.windlass(purge('--expires', '3h'))).err).not.toMatch(/warning/);
     people.signAs('anna');
-    expect((await people.windlass(purge('--expires', '3h'))).err).toMatch(/warning: rule 5 requires more approvals/);
+    expect((await people.windlass(purge('--expires', '3h'))).err).toMatch(
+      /error\[too-few-approvers\]: rule 5 requires more approvals/,
+    );
   });
 
   it('refuses a shallow clone, where statements may be missing', async () => {

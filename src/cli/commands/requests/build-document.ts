@@ -56,8 +56,8 @@ function readLists(flags: Flags, name: string): Readonly<Record<string, readonly
 }
 
 function parseOrigin(text: string): RequestDocument {
-  const [, stack, archive] = /^([^:]+):([0-9a-f]{64})$/.exec(text) ?? [];
-  if (stack === undefined) throw new UsageError(`--from takes STACK=ORIGINAL:ID with a full archive ID, not ${text}`);
+  const [, stack, archive] = /^([^:]+):(.+)$/.exec(text) ?? [];
+  if (stack === undefined) throw new UsageError(`--from takes STACK=ORIGINAL:ID, not ${text}`);
   return { stack: formatStackId(getProjectName(stack), getNodeName(stack)), archive };
 }
 

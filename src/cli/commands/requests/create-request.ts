@@ -1,4 +1,4 @@
-// Creates a request: pins its archive, has the requester review it, signs it and publishes it.
+// Creates a request: pins its archive, has the requester review it, signs it, publishes it and may follow it.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneService } from '../../../app/clone/clone-service.ts';
@@ -7,6 +7,7 @@ import {
   buildRequestFile,
   canApproveAlone,
   commitRequest,
+  findKeyRefusal,
   type RequestDraft,
   type SignedRequest,
 } from '../../../app/clone/new-request.ts';
@@ -18,19 +19,21 @@ import {
 } from '../../../app/clone/publish-request.ts';
 import { fetchFleet, getFetchedRef, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
-import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
+import { getRequestOperation, getRequestTarget, type Request } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type CommandContext, type Flags, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatPublication, openPushRemote, publish, requireRemote } from '../../publish.ts';
+import { formatPublication, publish } from '../../publish.ts';
 import { instantFlag, openCloneService, requireBranch, requireSigner, singleLineFlag } from '../../signing.ts';
 import { formatApprovals, formatDetailRow, formatStatementResult } from '../../views/approval.ts';
 import type { RequestDocument } from './build-document.ts';
+import { checkRouteFlags, chooseRoute, type Route } from './choose-route.ts';
+import { followRequest } from './follow-request.ts';
 import { pinArchive } from './pin-archive.ts';
 import { pushRequest } from './push-request.ts';
-import { reviewRequest } from './review-request.ts';
+import { reportRefusal, reviewRequest } from './review-request.ts';
 
 type DocumentBuilder = (args: readonly string[], flags: Flags) => RequestDocument;
 
@@ -38,17 +41,23 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const { io, args, flags } = context;
   const isPullRequest = flags['pr'] === true;
   const reason = singleLineFlag(flags, 'reason');
-  if (reason === undefined && !isPullRequest && flags['push'] !== true)
+  const mayOmitReason = isPullRequest || flags['push'] || flags['wait'] || (io.interactive && !flags['yes']);
+  if (reason === undefined && !mayOmitReason)
     throw new UsageError('--reason is missing; approvers need to know why you are making this request');
-  if (flags['approve'] && flags['no-approve']) throw new UsageError('pass only one of --approve and --no-approve');
+  checkRouteFlags(context);
   const given = buildDocument(args, flags);
   const local = await openCloneService(context);
-  const remote = isPullRequest ? await requireRemote(local, flags) : await openPushRemote(local, flags);
-  const fleet = remote && (await fetchFleet(local, remote));
+  const route = await chooseRoute(context, local, given['kind']);
+  const fleet = route.remote && (await fetchFleet(local, route.remote));
   const service = fleet?.service ?? local;
   const authority = fleet?.authority ?? (await local.readAuthority());
   const localBranch = fleet === null ? await chooseLocalBranch(local, authority, flags) : null;
   const signer = await requireSigner(service, authority);
+  const keyRefusal = findKeyRefusal(signer);
+  if (keyRefusal !== null) {
+    reportRefusal(context, keyRefusal);
+    return EXIT.refused;
+  }
   const options = {
     id: textFlag(flags, 'id'),
     notBefore: instantFlag(flags, 'not-before', service.nowMs()),
@@ -74,18 +83,30 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
     ));
   const { id, request } = draft.file;
   const newBranch = textFlag(flags, 'branch') ?? (isPullRequest ? `request/${id}` : undefined);
-  const destination = fleet && (await chooseDestination(local, fleet, { id, bytes: draft.bytes, newBranch }));
+  const destination =
+    fleet &&
+    (route.isDirect
+      ? { branch: fleet.branch, parent: authority.commit }
+      : await chooseDestination(local, fleet, { id, bytes: draft.bytes, newBranch }));
+  const isAlone = canApproveAlone(draft.rules, signer.principal);
   const approves =
-    flags['approve'] === true ||
-    (fleet !== null && !flags['no-approve'] && canApproveAlone(draft.rules, signer.principal));
+    flags['approve'] === true || ((fleet !== null || route.isWatched) && !flags['no-approve'] && isAlone);
 
-  if (!(await reviewRequest(context, service, authority, { draft, signer, facts, warnings }))) return EXIT.refused;
+  const review = { draft, signer, facts, warnings, checks: route.checks };
+  if (!(await reviewRequest(context, service, authority, review))) return EXIT.refused;
   if (pending) io.log(`resuming ${id}, which an earlier run signed`);
-  if (approves && canApproveAlone(draft.rules, signer.principal))
+  if (approves && isAlone)
     io.log(
       `your own approval is signed too, and no other is needed once the request is on ${getBranchName(authority)}`,
     );
-  await requireConfirmation(context, `Request${approves ? ' and approve' : ''} this ${getRequestOperation(request)}?`);
+  const operation = getRequestOperation(request);
+  const isImplied = route.isDirect || route.isWatched;
+  await requireConfirmation(
+    context,
+    isImplied && approves && isAlone
+      ? `Sign this ${operation} and run it now?`
+      : `Request${approves ? ' and approve' : ''} this ${operation}${route.isDirect ? ', and push it' : ''}?`,
+  );
 
   const base = destination === null ? local : await local.at(destination.parent);
   const signed = pending?.signed ?? (await commitRequest(base, authority, draft, localBranch));
@@ -94,7 +115,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approval =
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
-  return publishRequest(context, { local, authority, draft, signed, approval, target });
+  return publishRequest(context, { local, authority, draft, signed, approval, target, route });
 }
 
 /** Takes what the flags of an upgrade leave open from the commit that the request is based on. */
@@ -111,6 +132,7 @@ async function completeUpgrade(
 
 interface CreatedRequest {
   readonly local: CloneService;
+  readonly route: Route;
   readonly authority: CloneAuthority;
   readonly draft: RequestDraft;
   readonly signed: SignedRequest;
@@ -121,7 +143,7 @@ interface CreatedRequest {
 
 async function publishRequest(
   context: CommandContext,
-  { local, authority, draft, signed, approval, target }: CreatedRequest,
+  { local, authority, draft, signed, approval, target, route }: CreatedRequest,
 ): Promise<number> {
   const { io, json } = context;
   const { id, sha256 } = draft.file;
@@ -134,24 +156,40 @@ async function publishRequest(
       ? await pushRequest(context, local, target.fleet, { draft, commit, tags, destination: target.destination })
       : null;
   const result = { id, path: requestPath(id), sha256, commit, principal, counts: lacks === null, lacks };
-  if (json) io.json({ ...result, missing, mayStillSign, tags, published: false, ...pushed?.result });
-  else io.print(id);
+  const branch = typeof target === 'string' ? target.replace('refs/heads/', '') : target.destination.branch;
+  const isOnMain = branch === getBranchName(authority);
+  const isPublished = lacks === null && (pushed?.result.published ?? (route.isWatched && isOnMain));
+  const fields = { ...result, missing, mayStillSign, tags, published: isPublished, ...pushed?.result };
+  // A script that passed --wait must not take a request that needs others for one that has run.
+  const follows =
+    route.follows && isPublished && (context.flags['wait'] === true || (isOnMain && evaluation.state === 'ready'));
+  if (!json) io.print(id);
+  else if (!follows) io.json(fields);
   if (lacks !== null) {
     io.log('not published');
     return EXIT.refused;
   }
   const lines = [...formatApprovals(evaluation), ...(pushed?.lines ?? [])];
-  if (typeof target === 'string') {
-    const name = target.replace('refs/heads/', '');
-    lines.push(...formatPublication(io.stderrPainter, await publish(null, { tags, branch: { name, commit } })));
-    if (name !== getBranchName(authority))
-      lines.push(formatDetailRow('', `then open a pull request into ${getBranchName(authority)}`));
+  if (typeof target === 'string' && !isPublished) {
+    lines.push(...formatPublication(io.stderrPainter, await publish(null, { tags, branch: { name: branch, commit } })));
+    if (!isOnMain) lines.push(formatDetailRow('', `then open a pull request into ${getBranchName(authority)}`));
   }
   if (missing > 0)
     lines.push(formatDetailRow('then', `windlass approve ${id} --push, by ${missing} of ${mayStillSign.join(', ')}`));
   io.log(lines.join('\n'));
-  if (pushed?.hasFailed) return EXIT.failed;
+  if (follows) {
+    const { exitCode, outcome } = await followRequest(context, id, describeHold(draft.file.request));
+    if (json) io.json({ ...fields, outcome });
+    return exitCode;
+  }
+  if (pushed?.hasFailed || (context.flags['wait'] === true && !isPublished)) return EXIT.failed;
   return approval?.result.counts === false ? EXIT.refused : EXIT.done;
+}
+
+function describeHold(request: Request): string | undefined {
+  if (request.kind !== 'Restore' || request.then === 'follow-git') return undefined;
+  const stack = getRequestTarget(request);
+  return `${stack} is held at the archive's version until a commit changes it, or you run \`windlass resume ${stack}\``;
 }
 
 async function approveOwnRequest(

@@ -9,6 +9,7 @@ import { createUnknownFault, lookUpPublished, PUBLISHED_FLAG } from '../../publi
 import { openCloneService } from '../../signing.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
 import { formatSummary, formatSummaryTable } from '../../views/request-summary.ts';
+import { followRequest } from './follow-request.ts';
 
 export const command: Command = {
   path: ['requests'],
@@ -19,18 +20,20 @@ export const command: Command = {
   example: 'windlass requests purge-shop-20261201-4f2a',
   arity: [0, 1],
   remote: true,
-  localFlags: ['published'],
+  localFlags: ['published', 'wait'],
   flags: {
     receipt: {
       type: 'boolean',
       help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
     },
+    wait: { type: 'boolean', help: "on the controller's host, show the request's progress until it has ended" },
     published: PUBLISHED_FLAG,
   },
   async run(context) {
     const { io, json, flags, args, openServices } = context;
     const [id] = args;
     if (flags['receipt'] === true && id === undefined) throw new UsageError('--receipt requires a request ID');
+    if (flags['wait'] === true) return waitForRequest(context, id);
     const exitCode = context.isRemote ? null : await showPublishedRequests(context, id);
     if (exitCode !== null) return exitCode;
     if (flags['receipt'] === true && id !== undefined) {
@@ -52,6 +55,17 @@ export const command: Command = {
     return EXIT.done;
   },
 };
+
+async function waitForRequest(context: CommandContext, id: string | undefined): Promise<number> {
+  const { io, json, flags } = context;
+  if (id === undefined) throw new UsageError('--wait requires a request ID');
+  if (flags['receipt'] || flags['published']) throw new UsageError('--wait works without --receipt and --published');
+  const { requests } = await context.openApp();
+  if ((await requests.list({ id })).length === 0) throw new UsageError(`request ${id} not found`);
+  const { exitCode } = await followRequest(context, id);
+  if (json) io.json((await requests.list({ id }))[0]);
+  return exitCode;
+}
 
 /** Returns the exit code, or null if this machine's own configuration and ledger should answer. */
 async function showPublishedRequests(context: CommandContext, id: string | undefined): Promise<number | null> {

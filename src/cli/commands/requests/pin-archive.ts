@@ -15,9 +15,10 @@ import {
 import { checkStacks } from '../../../app/clone/known-stacks.ts';
 import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
+import { isArchiveIdPrefix } from '../../../core/archive/select-archive.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { PublishedArchive } from '../../../core/published/document.ts';
-import type { Request } from '../../../core/spec/kinds/request.ts';
+import type { Recover, Request } from '../../../core/spec/kinds/request.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { chooseFromList } from '../../choose.ts';
 import { type CommandContext, textFlag } from '../../command.ts';
@@ -46,7 +47,10 @@ export async function pinArchive(
   const checkout = inventory?.isComplete ? undefined : await context.checkout?.(service.clone.folder);
   const declared = checkout ? listDeclaredStacks(checkout, await context.bundled()) : [];
   // A stack that exists now takes precedence over one that only has archives, such as the old copy after a move.
-  const document = pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]);
+  const document = pinOrigins(
+    inventory,
+    pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]),
+  );
   const { kind, stack, stacks = [stack], archive: given } = document;
   // A stack in `from` has its archive there.
   const own = (stacks as readonly string[]).filter((name) => !Object.hasOwn(document['from'] ?? {}, name));
@@ -76,9 +80,7 @@ export async function pinArchive(
   const archive =
     given === undefined
       ? await chooseArchive(context, inventory, need, service.nowMs())
-      : given === 'latest'
-        ? findLatestArchive(inventory, need)
-        : findArchive(inventory, String(given), need, allowsUnknown);
+      : findArchive(inventory, String(given), need, allowsUnknown);
   if (archive === null) warnings.push(UNCONFIRMED);
   else if (archive.kind === 'damaged') warnings.push(`the archive cannot be read: ${archive.why}`);
   if (archive !== null && !isFullId && inventory?.isComplete === false) warnings.push(describeDoubt(inventory));
@@ -87,6 +89,19 @@ export async function pinArchive(
     facts: archive && archive.kind !== 'damaged' ? formatArchiveFacts(toArchiveFacts(archive), service.nowMs()) : [],
     warnings,
   };
+}
+
+/** Expands the archives of `--from`. A full ID stays as it is, because `bootstrap` prints some that no list has yet. */
+function pinOrigins(inventory: ControllerInventory | null, document: RequestDocument): RequestDocument {
+  if (document['from'] === undefined) return document;
+  const origins = Object.entries(document['from'] as NonNullable<Recover['from']>).map(([name, { stack, archive }]) => {
+    const need = { stacks: [stack], acceptsGroup: false };
+    return [
+      name,
+      { stack, archive: archive.length === 64 ? archive : findArchive(inventory, archive, need, false)?.id },
+    ];
+  });
+  return { ...document, from: Object.fromEntries(origins) };
 }
 
 /** Pins a list of archives, of which each holds some of the stacks. */
@@ -167,7 +182,7 @@ async function readLocalInventory(
     const stacks = await app.stacks.list();
     const archives = [...(await app.backups.list({}))];
     // An archive may exist only in a replica.
-    const prefixes = typeof wanted === 'string' && wanted !== 'latest' ? wanted.split(',') : [];
+    const prefixes = typeof wanted === 'string' ? wanted.split(',').filter(isArchiveIdPrefix) : [];
     if (prefixes.some((prefix) => !archives.some(({ id }) => id.startsWith(prefix))))
       for (const { name } of await app.backups.replicas())
         for (const archive of await app.backups.list({ store: name }))

@@ -15,7 +15,7 @@ const commonFlags: Readonly<Record<string, Flag>> = {
   reason: {
     type: 'string',
     value: 'TEXT',
-    help: 'why the operation is needed; shown to every approver; optional with --pr or --push',
+    help: 'why the operation is needed; shown to every approver; optional on a terminal, or with --pr, --push or --wait',
   },
   pr: { type: 'boolean', help: "push a new branch from the remote's main branch, and open a pull request" },
   ...publishFlags,
@@ -26,6 +26,7 @@ const commonFlags: Readonly<Record<string, Flag>> = {
   },
   'no-approve': { type: 'boolean', help: 'never sign your own approval' },
   'allow-unknown': { type: 'boolean', help: 'sign even if the stack or the full archive ID is not found' },
+  'allow-blocked': { type: 'boolean', help: "sign even if this host's controller could not run the request now" },
   expires: {
     type: 'string',
     value: 'WHEN',
@@ -41,10 +42,14 @@ const commonFlags: Readonly<Record<string, Flag>> = {
   yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
 };
 
+const wait: Flag = {
+  type: 'boolean',
+  help: "on the controller's host, publish the request on the main branch and wait for its result",
+};
 const archive: Flag = {
   type: 'string',
   value: 'ID|latest',
-  help: 'an ID from `windlass backups list`, or `latest`; default: choose from a list',
+  help: "an ID from `windlass backups list`, or `latest` or the stack's name for its newest backup; default: choose from a list",
 };
 const target: Flag = { type: 'string', value: 'NAME', help: 'restore into this stack instead' };
 const node: Flag = { type: 'string', value: 'NAME', help: 'the destination node' };
@@ -108,6 +113,7 @@ export const purge: Command = {
   arity: [1, 1],
   flags: {
     volumes: { type: 'string', value: 'all|NAME,…', help: 'volume keys in the Compose file, or Docker volume names' },
+    wait,
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildPurgeDocument),
@@ -115,13 +121,22 @@ export const purge: Command = {
 
 export const restore: Command = {
   path: ['request', 'restore'],
-  summary: 'request the restore of a stack from an archive',
+  summary: 'restore a stack from an archive, by a signed request',
   details:
-    'Creates a signed commit and tag, which --pr or --push publishes. The controller restores the stack once the request is approved.',
-  usage: 'STACK [--archive ID|latest] [--pr|--push]',
+    "On a terminal on the controller's host, it offers the archives, asks once, and then signs, pushes and follows the restore to its end. Elsewhere, or with --yes, it creates a signed commit and tag, which --pr, --push or --wait publishes. The controller restores the stack once the request is approved.",
+  usage: 'STACK [--archive ID|latest] [--pr|--push|--wait]',
   example: 'windlass request restore shop --archive latest --reason "undo the broken import" --pr',
   arity: [1, 1],
-  flags: { archive, target, node, ...overrideFlags, ...restoreFlags, ...commonFlags },
+  flags: {
+    archive,
+    target,
+    node,
+    ...overrideFlags,
+    ...restoreFlags,
+    wait,
+    'no-push': { type: 'boolean', help: "only commit the request, also on a terminal on the controller's host" },
+    ...commonFlags,
+  },
   run: (context) => createRequest(context, buildRestoreDocument),
 };
 
@@ -169,6 +184,7 @@ export const recover: Command = {
     'skip-integration': skipIntegration,
     images,
     ...restoreFlags,
+    wait,
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildRecoverDocument),
@@ -189,6 +205,7 @@ export const clone: Command = {
     secrets: { type: 'string', value: 'copy|mint', help: 'copy the secrets or generate new ones; default mint' },
     ...overrideFlags,
     replay,
+    wait,
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildCloneDocument),
@@ -213,6 +230,7 @@ export const move: Command = {
       help: 'leave this volume or path behind on purpose; may be repeated',
     },
     ...overrideFlags,
+    wait,
     ...commonFlags,
   },
   run: (context) => createRequest(context, buildMoveDocument),

@@ -1,11 +1,11 @@
-// Shows a requester what they are about to sign, and refuses a request that the policy can never allow.
+// Shows a requester what they are about to sign, and refuses a request that is known not to run.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneService, Signer } from '../../../app/clone/clone-service.ts';
 import type { DeclaredVolumes } from '../../../app/clone/declared-volumes.ts';
-import { listWarnings, type RequestDraft } from '../../../app/clone/new-request.ts';
+import { findRuleRefusal, type RequestDraft, type RequestRefusal } from '../../../app/clone/new-request.ts';
+import { oneLine } from '../../../core/escape-text.ts';
 import type { Purge } from '../../../core/spec/kinds/request.ts';
-import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
 import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import type { CommandContext } from '../../command.ts';
@@ -18,6 +18,8 @@ export interface RequestReview {
   /** What the controller knows about the request's archive. */
   readonly facts: readonly string[];
   readonly warnings: readonly string[];
+  /** Whether to ask this host's controller if the request could run. */
+  readonly checks: boolean;
 }
 
 /** Returns false if the request was refused. */
@@ -25,9 +27,10 @@ export async function reviewRequest(
   context: CommandContext,
   service: CloneService,
   authority: CloneAuthority,
-  { draft: { file, bytes, rules }, signer, facts, warnings }: RequestReview,
+  { draft: { file, bytes, rules }, signer, facts, warnings, checks }: RequestReview,
 ): Promise<boolean> {
   const { io } = context;
+  const warn = (line: string): string => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`;
   const { request } = file;
   const declared = request.kind === 'Purge' ? await service.readDeclaredVolumes(authority.commit, request.stack) : null;
   const lifetimeMs = file.expiresMs - service.nowMs();
@@ -42,14 +45,20 @@ export async function reviewRequest(
       'approval rules:',
       ...formatApprovalRules(authority, rules),
       formatDetailRow('you', formatSigner(signer)),
-      ...[...warnings, ...listWarnings(rules, signer, lifetimeMs)].map(
-        (line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`,
-      ),
+      ...warnings.map(warn),
     ].join('\n'),
   );
-  if (rules.unmatchedStacks.length > 0) return reportRefusal(context, 'rule-absent', rules.unmatchedStacks.join(', '));
-  if (lifetimeMs > rules.maxLifetimeMs)
-    return reportRefusal(context, 'lifetime-too-long', `at most ${rules.maxLifetimeMs / 3_600_000} h`);
+  const refusal = findRuleRefusal(rules, signer, lifetimeMs);
+  if (refusal !== null) return reportRefusal(context, refusal);
+  const obstacle = checks ? await (await context.openApp('state')).requests.check({ request }, context.call) : null;
+  if (obstacle === null) return true;
+  if (obstacle.isCertain && !context.flags['allow-blocked'])
+    return reportRefusal(context, {
+      reason: 'request-blocked',
+      detail: obstacle.why,
+      help: 'The controller could not run this request now. To sign it anyway and let it wait, pass --allow-blocked.',
+    });
+  io.log(warn(`the request may have to wait: ${oneLine(obstacle.why)}`));
   return true;
 }
 
@@ -77,13 +86,9 @@ function describeVolumes({ stack, volumes }: Purge, declared: DeclaredVolumes | 
   ];
 }
 
-function reportRefusal(
-  { io, json }: CommandContext,
-  reason: 'rule-absent' | 'lifetime-too-long',
-  detail: string,
-): false {
-  const { help } = AUTHORISATION_CODES[reason];
-  if (json) io.json({ refused: reason, detail, help });
-  io.log([`${io.stderrPainter.paint('red', `error[${reason}]`)}: ${detail}`, formatDetailRow('help', help)].join('\n'));
+export function reportRefusal({ io, json }: CommandContext, { reason, detail, help }: RequestRefusal): false {
+  if (json) io.json({ refused: reason, detail, help, counts: false });
+  const headline = `${io.stderrPainter.paint('red', `error[${reason}]`)}: ${oneLine(detail)}`;
+  io.log([headline, formatDetailRow('help', help), 'nothing was signed'].join('\n'));
   return false;
 }

@@ -1,0 +1,34 @@
+// Shows the progress of a request on the controller's host, and how it ended.
+import type { FollowedRequest } from '../../../app/requests/follow.ts';
+import { oneLine } from '../../../core/escape-text.ts';
+import type { CommandContext } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { withTransferLine } from '../../transfer-line.ts';
+
+const UNFINISHED: Readonly<Record<Exclude<FollowedRequest['end'], 'finished'>, string>> = {
+  'no-controller': 'no controller is running here, so the request waits until one starts',
+  unseen: 'the controller has not found the request on its branch; `windlass get` shows whether it can fetch',
+  pending: 'the request has not started, and may still run',
+  stopped: 'stopped waiting, which does not cancel the request',
+};
+
+/** Returns the exit code, and the fields for `-o json`. `advice` is shown if the request succeeds. */
+export async function followRequest(
+  { io, call, openApp }: CommandContext,
+  id: string,
+  advice?: string,
+): Promise<{ readonly exitCode: number; readonly outcome: { state: string; reason: string; detail: string } }> {
+  const { snapshot, end } = await (await openApp('state')).requests.follow({ id }, withTransferLine(io, call));
+  const { state, reason, detail } = snapshot ?? { state: 'unknown', reason: '', detail: '' };
+  const outcome = { state, reason, detail };
+  if (end !== 'finished') {
+    io.log(`${UNFINISHED[end]}\n  follow   windlass requests ${id} --wait\n  cancel   windlass withdraw ${id} --push`);
+    return { exitCode: EXIT.failed, outcome };
+  }
+  const hasSucceeded = state === 'succeeded';
+  if (hasSucceeded && advice !== undefined) io.log(advice);
+  if (!hasSucceeded) io.log(`\`windlass requests ${id}\` shows the details`);
+  io.log(`${io.stderrPainter.paint(hasSucceeded ? 'green' : 'red', state)}: ${oneLine(detail || reason)}`);
+  const hasRun = state === 'failed' || state === 'indeterminate';
+  return { exitCode: hasSucceeded ? EXIT.done : hasRun ? EXIT.failed : EXIT.refused, outcome };
+}
