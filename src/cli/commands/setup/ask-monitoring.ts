@@ -56,7 +56,9 @@ export async function askReceiver(interview: Interview): Promise<void> {
   const kept = known?.kind === kind ? known : undefined;
   const { levels, stacks } = present ?? {};
   const receiver = {
-    ...(kept ?? { name: RECEIVER, kind, ...(levels && { levels }), ...(stacks && { stacks }) }),
+    ...kept,
+    name: RECEIVER,
+    ...(!kept && { kind, ...(levels && { levels }), ...(stacks && { stacks }) }),
     ...(await (kind === 'email' ? askMail(interview, url, kept) : askHttp(interview, url, kind, kept))),
   };
   draft.putNamed(['notify'], notify, receiver);
