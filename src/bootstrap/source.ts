@@ -15,10 +15,11 @@ import type { FetchRevision, PullRequestMirror } from '../ports/pull-request-mir
 import type { Source, SourceSpec } from '../ports/source.ts';
 import type { DependencyOptions } from './options.ts';
 
-function describeLoginCure({ access = {}, source }: DependencyOptions): string {
-  const [kind, path] = /^https?:/i.test(source.url) ? ['token', access.passwordFile] : ['key', access.sshKeyFile];
-  if (path === undefined) return '';
-  return `put a new ${kind} into ${path}, or run \`sudo windlass setup --git-${kind}-file FILE\` in the checkout`;
+function describeLoginCure({ access: { passwordFile, sshKeyFile } = {}, source }: DependencyOptions): string {
+  const [secret, path, command] = /^https?:/i.test(source.url)
+    ? ['token', passwordFile, '`sudo windlass setup --git-token-file FILE`']
+    : ['key', sshKeyFile, '`sudo windlass setup --git-key-file FILE`'];
+  return path === undefined ? '' : `put a new ${secret} into ${path}, or run ${command} in the checkout`;
 }
 
 export function openConfiguredSource(
