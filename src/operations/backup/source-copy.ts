@@ -315,19 +315,18 @@ export class SourceCopy {
       }
       const activity = this.#tree && this.#passesMs.length > 0 ? `reading the changes of ${label}` : `reading ${label}`;
       const options = this.#startRead(activity, { isLive: true, isDowntime: false });
-      if (this.#tree) await this.#copyTree(this.#tree, activity, options, { isDowntime: false, countsChanges: false });
-      else
-        this.#record = await this.entry.store(payloads.read(source, options)).catch((error) => this.#skipTorn(error));
-      this.#hasCopy = (this.#tree ?? this.#record) !== null;
+      try {
+        if (this.#tree)
+          await this.#copyTree(this.#tree, activity, options, { isDowntime: false, countsChanges: false });
+        else this.#record = await this.entry.store(payloads.read(source, options));
+        this.#hasCopy = true;
+      } catch (error) {
+        // Files that change under a reader can fail it in many ways. If the data is unreadable, a later read says so.
+        const mayBeTorn = error instanceof Fault && error.code === 'PAYLOAD_FAILED' && this.#baseline !== null;
+        if (!mayBeTorn || (await this.#scan())?.digest === this.#baseline) throw error;
+      }
     });
     return this.#hasCopy;
-  }
-
-  /** A file that changes under tar can fail it in many ways. If the data is really unreadable, the next read says so. */
-  async #skipTorn(error: unknown): Promise<null> {
-    const isOfTar = error instanceof Fault && error.code === 'PAYLOAD_FAILED';
-    if (!isOfTar || (await this.#scan())?.digest === this.#baseline) throw error;
-    return null;
   }
 
   async #timePass(pass: () => Promise<void>): Promise<void> {
