@@ -11,11 +11,7 @@ import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import { StoreRepositories } from '../adapters/restic/in-store/store-repositories.ts';
 import type { ResticRepository } from '../adapters/restic/repository.ts';
-import {
-  type OpenRepositoryFiles,
-  openFolderFiles,
-  type RepositoryFiles,
-} from '../adapters/restic/repository-files.ts';
+import { type OpenRepositoryFiles, openFolderFiles } from '../adapters/restic/repository-files.ts';
 import { StoreRepository } from '../adapters/restic/store-repository.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
@@ -43,9 +39,8 @@ export function openArchiveStore(
   { stateDir, wrap = (store) => store, ...tools }: StoreOptions,
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
-    location.node !== undefined
-      ? await nodes.contains(location)
-      : (await current.contains(location)) || ((await tools.holdsElsewhere?.(location)) ?? false);
+    (await (location.node === undefined ? current : nodes).contains(location)) ||
+    ((await tools.holdsElsewhere?.(location)) ?? false);
   const beforeAdding = async (): Promise<void> => {
     if (place.kind === 'dir') await assertDurable(place.directory, stateDir);
   };
@@ -65,18 +60,20 @@ export function openArchiveStore(
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere });
   const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
-  const locateRecords = (kind: string, { url }: RepositoryFiles): string =>
-    join(stateDir, kind, createHash('sha256').update(url).digest('hex').slice(0, 16));
   const openCopies = (openFiles: OpenRepositoryFiles): StoreRepository => {
     const files = openFiles(RESTIC_FOLDER);
-    return new StoreRepository({ ...sessions, files, directory: locateRecords('restic-copies', files) });
+    return new StoreRepository({
+      ...sessions,
+      files,
+      directory: locateResticRecords(stateDir, 'restic-copies', files.url),
+    });
   };
   const openNodes = (openFiles: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
     new StoreRepositories({
       ...sessions,
       openFiles: (node) => openFiles(`${NODES_FOLDER}${node}/`),
       formatAddress: (node) => (isEncrypted ? null : formatResticAddress(place, NODES_FOLDER + node)),
-      directory: locateRecords('restic-records', openFiles(NODES_FOLDER)),
+      directory: locateResticRecords(stateDir, 'restic-records', openFiles(NODES_FOLDER).url),
       isRemote: place.kind !== 'dir',
       beforeAdding,
       freeBytes: () => bare.freeBytes(),
@@ -99,6 +96,10 @@ export function openArchiveStore(
     },
   };
 }
+
+/** Returns the local directory of what the controller remembers about the restic repositories at `url`. */
+export const locateResticRecords = (stateDir: string, kind: 'restic-copies' | 'restic-records', url: string): string =>
+  join(stateDir, kind, createHash('sha256').update(url).digest('hex').slice(0, 16));
 
 function formatResticAddress(place: StorePlace, folder: string): string {
   if (place.kind === 'dir') return join(place.directory, folder);

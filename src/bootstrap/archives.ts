@@ -1,6 +1,7 @@
 // Opens the archive store with its replicas, restic repository and signing key.
 
 import { join } from 'node:path';
+import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
@@ -13,6 +14,7 @@ import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
+import { openExternalRepositories } from '../adapters/restic/in-store/external-folder.ts';
 import { ResticRepository } from '../adapters/restic/repository.ts';
 import { readRange } from '../adapters/restic/repository-files.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
@@ -20,7 +22,7 @@ import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
-import { type OpenStore, openArchiveStore } from './archive-store.ts';
+import { locateResticRecords, type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
 
 /** The signing key is read, or created, on first use. */
@@ -48,8 +50,18 @@ export function openArchiveBackend(
         directory: join(directory, 'restic'),
       })
     : null;
+  const folder =
+    options.restic && repository && resticFolder
+      ? { path: `/${resticFolder}`, passwordFile: options.restic.passwordFile, repository }
+      : null;
+  const external = openExternalRepositories(folder, {
+    programs: { run, spawnStream },
+    cacheDirectory: join(stateDir, 'restic-cache'),
+    directory: locateResticRecords(stateDir, 'restic-records', folder?.path ?? ''),
+    freeBytes: async () => folder && (await new DirStore({ directory: folder.path }).freeBytes()),
+  });
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
-    (await repository?.contains(place)) ?? false;
+    (await (place.external ? external : repository)?.contains(place)) ?? false;
   const recipients = options.recipients ?? [];
   const open = (given: StoreLocation | undefined, replica?: string, uploadBytesPerSecond?: number): OpenStore => {
     const at =
@@ -75,7 +87,7 @@ export function openArchiveBackend(
       ...(repository ? { copySnapshots: createCopier(repository) } : {}),
     };
   });
-  const own = withRepository(main.store, repository);
+  const own = withRepository(withRepository(main.store, repository), external);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
     verifyManifestSignature(bytes, signature, [
@@ -92,6 +104,7 @@ export function openArchiveBackend(
     ...(place === undefined || place.kind === 'dir' ? { directory } : {}),
     replicas,
     repository,
+    nodeRepositories: options.restic?.isRetired ? own.repositories : folder ? external : undefined,
     files: archivedFiles,
     sign: (bytes) => key().sign(bytes),
     check,

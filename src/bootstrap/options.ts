@@ -122,8 +122,11 @@ export interface ArchiveOptions {
   readonly recipients?: readonly string[];
   /** The base64 public keys of other controllers whose archives are trusted. */
   readonly trustedKeys?: readonly string[];
-  /** Default: there is no restic repository. */
-  readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'>;
+  /** Default: restic uses the repositories inside the main store. */
+  readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
+    /** New backups go to the main store. */
+    readonly isRetired?: boolean;
+  };
 }
 
 export interface TrustOptions extends Pick<TrustConfig, 'deploy' | 'anchor'> {

@@ -3,7 +3,7 @@
 import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { ArchiveStore } from './archive-store.ts';
 import type { ArchivedFiles } from './archived-files.ts';
-import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
+import type { BlobRepository, NodeRepositories, SnapshotCopier } from './blob-repository.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {
@@ -44,6 +44,8 @@ export interface ArchiveBackend {
   readonly replicas?: readonly Replica[];
   /** The restic repository, for stacks that choose to store their payloads there. */
   readonly repository?: BlobRepository | null;
+  /** Takes new backups in the place of `repository`, if that is a folder or is retired. */
+  readonly nodeRepositories?: NodeRepositories | undefined;
   /** Says why this host cannot run restic, or returns null if it can. Absent in a simulation. */
   findResticProblem?(signal: AbortSignal): Promise<string | null>;
   /** Absent if the payloads are not real tars, as in a simulation. */

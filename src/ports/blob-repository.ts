@@ -15,11 +15,15 @@ export interface NodeWriter {
   readonly repository: TreeRepository;
   /** Every new snapshot needs these tags. */
   readonly tags: readonly string[];
+  /** The fields of a `ResticLocation` that name this repository. */
+  readonly origin: Pick<ResticLocation, 'node' | 'external'>;
 }
 
 export interface SnapshotAddress {
   /** The value for restic's `-r`, or null if the repository's files are encrypted with age. */
   readonly repository: string | null;
+  /** Absent for a repository without a password. */
+  readonly passwordFile?: string;
   readonly snapshot: string;
 }
 
@@ -80,7 +84,7 @@ export interface BlobWriter {
   ): Promise<RepositoryPutResult>;
   /**
    * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`. Absent
-   * for the repository of `archives.restic`, which only this host can reach.
+   * if `archives.restic` is on a server, which only restic itself can reach.
    */
   readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
   /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
@@ -116,7 +120,8 @@ export interface BlobRepository {
 
 /** What an archive store needs of a repository that holds some of its payloads. */
 export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read' | 'markUnreferenced' | 'collect'> {
-  /** Set for the repositories inside the store, which hold exactly the snapshots that name a node. */
+  /** Whether the snapshot may be here. By default, that holds for those that name no node. */
+  mayHold?(location: ResticLocation): boolean;
   readonly trees?: TreeReader;
   markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
   /** A cheap check for a repository that most stores do not have. */

@@ -137,13 +137,17 @@ afterAll(async () => {
 
 describe('a stack with data in restic', () => {
   let first = '';
+  let firstHash = '';
 
   it('is backed up to restic, with full IDs in the manifest and no payload in the store', async () => {
     first = await runWindlass('backup', STACK);
+    firstHash = hashFolder(mountpoint(`${STACK}_data`));
     const [payload] = await readPayloads(first);
-    expect(payload).toMatchObject({ format: 'tar', plainDigest: hashFolder(mountpoint(`${STACK}_data`)) });
-    expect(payload!.blob.digest).toBe(payload!.plainDigest);
-    for (const id of Object.values(payload!.restic!)) expect(id).toMatch(/^[0-9a-f]{64}$/);
+    const { node, external, ...ids } = payload!.restic!;
+    expect(payload).toMatchObject({ format: 'restic', plainDigest: ids.tree });
+    expect(node).toBe('local');
+    expect(external).toBe(true);
+    for (const id of Object.values(ids)) expect(id).toMatch(/^[0-9a-f]{64}$/);
     expect(sizeBelow(join(fleet.state, 'archives'))).toBeLessThan(1_000_000);
     expect(inspect(WEB).State.Status).toBe('running');
     await runWindlass('backups', 'verify', first);
@@ -155,13 +159,10 @@ describe('a stack with data in restic', () => {
     expect(readFileSync(join(to, 'run-too'), 'utf8')).toBe('#!/bin/sh\n');
     expect((await fleet.windlass('backups', 'extract', first, 'data/run', '--to', join(live, 'empty'))).code).toBe(3);
     const [payload] = await readPayloads(first);
-    const env = {
-      PATH: process.env['PATH'],
-      RESTIC_REPOSITORY: world.repository,
-      RESTIC_PASSWORD_FILE: world.passwordFile,
-    };
-    const script = 'restic --no-cache dump "$0" /payload.tar | tar -x -C "$1" ./run';
-    execFileSync('sh', ['-c', script, payload!.restic!.snapshot, to], { env });
+    const [, command = ''] =
+      /^restic +volume data: (.*) FOLDER$/m.exec(await runWindlass('backups', 'show', first)) ?? [];
+    const [program = '', ...args] = command.split(' ');
+    execFileSync(program, [...args, to, '--no-cache', '--include', '/run']);
     expect(readFileSync(join(to, 'run'), 'utf8')).toBe('#!/bin/sh\n');
     // Its `sleep` ignores SIGTERM.
     expect(payload!.killed).toEqual(['web']);
@@ -184,7 +185,8 @@ describe('a stack with data in restic', () => {
     const after = await runWindlass('backup', STACK);
     expect(inspect(WEB).State.Status).toBe('running');
     expect(await archives()).toBe(count + 1);
-    expect((await readPayloads(after))[0]!.plainDigest).toBe(hashFolder(mountpoint(`${STACK}_data`)));
+    await runWindlass('backups', 'extract', after, 'data/large', '--to', world.dir);
+    expect(readFileSync(join(world.dir, 'large')).equals(noise(LARGE_BYTES).reverse())).toBe(true);
     await runWindlass('backups', 'prune', '--yes');
     // Only the snapshots that archives reference remain.
     expect(snapshots()).toBe(count + 1);
@@ -200,7 +202,7 @@ describe('a stack with data in restic', () => {
       id: 'copy',
     });
     const path = mountpoint(`${COPY}_data`);
-    expect(hashFolder(path)).toBe((await readPayloads(first))[0]!.plainDigest);
+    expect(hashFolder(path)).toBe(firstHash);
     const { uid, gid, mode } = statSync(path);
     expect([uid, gid, mode & 0o7777]).toEqual([26, 26, 0o700]);
     expect(statSync(join(path, 'run')).ino).toBe(statSync(join(path, 'run-too')).ino);
@@ -247,7 +249,7 @@ describe('a stack with data in restic', () => {
     expect([code, out + err]).toEqual([1, expect.stringMatching(/damaged/)]);
   });
 
-  it('uses a repository inside the store when none is configured', async () => {
+  it('uses a repository inside the store when none is configured, and asks for the old one', async () => {
     const without = await openDependencies({
       stateDir: join(fleet.dir, 'state'),
       source: { name: 'main', url: fleet.bare, ref: 'main' },
@@ -256,6 +258,7 @@ describe('a stack with data in restic', () => {
       const { archive } = await backup(new OperationContext(without), STACK, { signal: never, isNested: true });
       const { manifest } = await readArchive(without.archives!, archive);
       expect(manifest.version).toBe(8);
+      await expect(without.archives!.store.verify(first)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });
       expect(manifest.payloads.map(({ restic }) => restic?.node)).toContain('local');
     } finally {
       await without.close();

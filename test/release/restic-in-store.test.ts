@@ -110,7 +110,7 @@ it('keeps the progress of an interrupted first backup through a prune', TIMEOUT,
   await store.collect();
   expect(measureFolder(repository)).toBeGreaterThan(keptBytes - MIB);
   const { id } = await backUpFolder(store, dir);
-  expect(measureFolder(repository)).toBeLessThan(41 * MIB);
+  expect(measureFolder(join(repository, 'data'))).toBeLessThan(41 * MIB);
   await store.collect();
   expect((await store.verify(id)).wrong).toEqual([]);
 });

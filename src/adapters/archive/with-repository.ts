@@ -19,7 +19,7 @@ interface RepositoryBlob {
 /** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
 export function withRepository(store: ArchiveStore, repository: SnapshotReader | null): ArchiveStore {
   const isOwn = ({ restic }: PayloadRecord): boolean =>
-    restic !== undefined && (restic.node !== undefined) === (repository?.trees !== undefined);
+    restic !== undefined && (repository?.mayHold?.(restic) ?? restic.node === undefined);
   const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
     parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
   const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>

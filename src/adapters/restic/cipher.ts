@@ -1,6 +1,6 @@
 // restic's encryption of a file or blob: a nonce, the data under AES-256-CTR, and a Poly1305-AES tag. It is described
-// in restic's `doc/design.rst`. It is used only where the password is empty, so it guards against damage and keeps no
-// secret, and need not run in constant time.
+// in restic's `doc/design.rst`. It is used only for the small files of a repository whose key this process and the node
+// both have, so the tag guards against damage, and need not be computed in constant time.
 import { createCipheriv, randomBytes } from 'node:crypto';
 
 const BLOCK_BYTES = 16;

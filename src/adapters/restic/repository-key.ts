@@ -124,13 +124,18 @@ export class RepositoryKey {
 export async function useQuickKey(files: RepositoryFiles): Promise<void> {
   const { path, file, plain } = await openKeyFile(files);
   if (file['N'] === QUICK_COSTS.N) return;
-  const salt = randomBytes(64);
-  const data = encrypt(await deriveKey(salt, QUICK_COSTS), plain);
-  const bytes = Buffer.from(
-    JSON.stringify({ ...file, ...QUICK_COSTS, salt: salt.toString('base64'), data: data.toString('base64') }),
-  );
+  const bytes = await createQuickKey(plain, file);
   await files.write(`keys/${sha256Hex(bytes)}`, bytes);
   await files.remove(path).catch(ignoreCodes('ARCHIVE_DENIED'));
+}
+
+/** Returns a key file that holds the master key under an empty password. `facts` say who made the repository, and when. */
+export async function createQuickKey(masterKey: Buffer, facts: UnknownMap = { kdf: 'scrypt' }): Promise<Buffer> {
+  const salt = randomBytes(64);
+  const data = encrypt(await deriveKey(salt, QUICK_COSTS), masterKey);
+  return Buffer.from(
+    JSON.stringify({ ...facts, ...QUICK_COSTS, salt: salt.toString('base64'), data: data.toString('base64') }),
+  );
 }
 
 interface KeyFile {

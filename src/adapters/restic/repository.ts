@@ -68,8 +68,21 @@ export class ResticRepository implements BlobRepository {
     };
   }
 
+  async checkPrerequisites(signal: AbortSignal | undefined): Promise<void> {
+    await checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
+    await this.#restic.checkVersion(signal);
+  }
+
+  /** Checks that this is the repository of earlier backups, and creates it on first use. It ignores restic's locks. */
+  async prepare(signal: AbortSignal): Promise<void> {
+    await this.#options.beforeAdding?.();
+    await this.checkPrerequisites(signal);
+    const lock = await acquireWriterLock(this.#records, signal, WRITE_LOCK_TIMEOUT_MS);
+    await this.#ensureRepository(signal).finally(() => lock.release());
+  }
+
   async readId(signal: AbortSignal): Promise<string | null> {
-    await this.#checkPrerequisites(signal);
+    await this.checkPrerequisites(signal);
     const id = await this.#restic.readRepositoryId(signal);
     await this.#assertSameRepository(id);
     return id;
@@ -81,7 +94,7 @@ export class ResticRepository implements BlobRepository {
     ...[wanted, options]: Parameters<SnapshotCopier>
   ): ReturnType<SnapshotCopier> {
     const { repository, passwordFile, environmentFile, redactor } = this.#options;
-    await this.#checkPrerequisites(options.signal);
+    await this.checkPrerequisites(options.signal);
     // On a new host the repository may not exist yet, while the store holds fetched payloads itself.
     const snapshots = await this.#restic.listSnapshots(options.signal).catch(ignoreCodes('REPOSITORY_REFUSED'));
     const available = wanted.filter(({ location }) => snapshots?.some(({ id }) => id === location.snapshot));
@@ -92,13 +105,13 @@ export class ResticRepository implements BlobRepository {
 
   async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
     if (this.#pendingSnapshots.has(location.snapshot)) return true;
-    await this.#checkPrerequisites(signal);
+    await this.checkPrerequisites(signal);
     return (await this.#restic.findSnapshot(location.snapshot, signal))?.tree === location.tree;
   }
 
   async *read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const data = { snapshot: location.snapshot, digest: blob.digest };
-    await this.#checkPrerequisites(signal);
+    await this.checkPrerequisites(signal);
     const snapshot = await this.#restic.findSnapshot(location.snapshot, signal);
     if (snapshot === null) {
       const currentId = await this.#restic.readRepositoryId(signal);
@@ -181,7 +194,7 @@ export class ResticRepository implements BlobRepository {
     signal: AbortSignal,
     access: 'append' | 'exclusive',
   ): Promise<{ lock: HeldLock; repository: string }> {
-    await this.#checkPrerequisites(signal);
+    await this.checkPrerequisites(signal);
     const { lockTimeoutMs = WRITE_LOCK_TIMEOUT_MS } = this.#options;
     const lock = await acquireWriterLock(
       this.#records,
@@ -196,11 +209,6 @@ export class ResticRepository implements BlobRepository {
       lock.release();
       throw error;
     }
-  }
-
-  async #checkPrerequisites(signal: AbortSignal | undefined): Promise<void> {
-    await checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
-    await this.#restic.checkVersion(signal);
   }
 
   /**

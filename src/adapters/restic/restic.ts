@@ -121,6 +121,12 @@ export class Restic {
     return id;
   }
 
+  /** Returns the JSON that a key file holds. It decrypts this repository, but reveals nothing about the password. */
+  async readMasterKey(): Promise<Buffer> {
+    const result = await this.#run(['cat', 'masterkey', '--no-lock'], undefined, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
+    return Buffer.from(JSON.stringify(this.#parseResult(result, 'cannot open the restic repository')));
+  }
+
   /** The new repository cuts files at the same points as `model`. */
   async init(signal: AbortSignal, model?: ResticSource): Promise<void> {
     const { flags = [], environment = {} } = model ? describeSource(model) : {};

@@ -26,12 +26,14 @@ export interface ShowArchiveInput extends StoreInput {
 
 export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
 
-/** Where restic alone finds a payload. The repository has no password. */
+/** Where restic alone finds a payload. */
 export interface SnapshotDescription {
   readonly kind: string;
   readonly name: string;
   /** The value for restic's `-r`, or null if the store is encrypted with age. */
   readonly repository: string | null;
+  /** Absent for a repository without a password. */
+  readonly passwordFile?: string;
   /** The snapshot's ID in that repository. */
   readonly snapshot: string;
   /** The file in the snapshot, or the folder if it ends in a slash. */
@@ -43,7 +45,7 @@ export interface ArchiveDescription {
   readonly signedBy: string;
   /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
   readonly partial?: true;
-  /** The payloads that were found in the store's own restic repositories. Absent if there are none. */
+  /** The payloads that were found in the restic repository of a node. Absent if there are none. */
   readonly snapshots?: readonly SnapshotDescription[];
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }

@@ -61,6 +61,7 @@ function parseRestic({
   repository,
   passwordFile,
   environmentFile,
+  retired,
 }: NonNullable<NonNullable<Controller['archives']>['restic']>): NonNullable<ArchiveOptions['restic']> {
   // Addresses such as `sftp:…` are passed to restic unchanged. An address without a scheme is a local folder.
   const isFolder = !/^[a-z0-9]+:/.test(repository);
@@ -68,5 +69,6 @@ function parseRestic({
     repository: isFolder ? resolve(repository) : repository,
     passwordFile: resolve(passwordFile),
     ...(environmentFile === undefined ? {} : { environmentFile: resolve(environmentFile) }),
+    ...(retired && { isRetired: true }),
   };
 }

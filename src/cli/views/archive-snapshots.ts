@@ -4,8 +4,9 @@ import { oneLine } from '../../core/escape-text.ts';
 import { quoteWord } from '../../core/request/commands.ts';
 
 export function formatSnapshots(id: string, snapshots: readonly SnapshotDescription[]): readonly string[] {
-  const lines = snapshots.map(({ kind, name, repository, snapshot, path }) => {
-    const restic = `restic -r ${quoteWord(repository ?? '')} --insecure-no-password`;
+  const lines = snapshots.map(({ kind, name, repository, passwordFile, snapshot, path }) => {
+    const password = passwordFile ? `--password-file ${quoteWord(passwordFile)}` : '--insecure-no-password';
+    const restic = `restic -r ${quoteWord(repository ?? '')} ${password}`;
     const command =
       repository === null
         ? `snapshot ${snapshot.slice(0, 8)}`

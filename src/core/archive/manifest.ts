@@ -81,7 +81,16 @@ const Payload = Type.Object(
     contentBytes: Type.Optional(Bytes),
     blob: Blob,
     restic: Type.Optional(
-      Type.Object({ repository: Digest, snapshot: Digest, tree: Digest, node: Type.Optional(RepositoryName) }, strict),
+      Type.Object(
+        {
+          repository: Digest,
+          snapshot: Digest,
+          tree: Digest,
+          node: Type.Optional(RepositoryName),
+          external: Type.Optional(Type.Literal(true)),
+        },
+        strict,
+      ),
     ),
     entries: Type.Object({ count: Count, digest: Digest }, strict),
     root: orNull(Type.Object({ uid: Id, gid: Id, mode: Mode }, strict)),

@@ -10,10 +10,12 @@ export interface ResticLocation {
   readonly snapshot: string;
   readonly tree: string;
   /**
-   * Names the repository inside the archive store, which has one for each node. Absent for the repository of
-   * `archives.restic`.
+   * Names the repository inside the archive store, which has one for each node. Absent for a tar or dump in the
+   * single repository of `archives.restic`.
    */
   readonly node?: string;
+  /** The backup wrote to the node's repository in the folder of `archives.restic`. A store may have a copy. */
+  readonly external?: true;
 }
 
 export interface PayloadRecord {

@@ -1,4 +1,5 @@
 // Decides which of a backup's dumps must be replayed before they are trusted, and reports those that cannot be.
+
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { Database } from '../../core/databases/recipe.ts';
@@ -25,6 +26,7 @@ import { describeProofServer } from '../databases/proof-server.ts';
 import { type ProofInput, proveDump, type Verdict } from '../databases/prove-dump.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolved } from '../resolve/resolved.ts';
+import { findResticRepository } from './restic-writer.ts';
 
 export interface TakenDump extends Pick<ProofInput, 'settings' | 'sizeBytes'> {
   readonly database: DatabaseRecord;
@@ -195,8 +197,7 @@ export class BackupProofs {
 function readDump(deps: Dependencies, { payload }: TakenDump, signal: AbortSignal): AsyncIterable<Uint8Array> {
   const { archives } = requireArchiveTools(deps);
   const { restic, blob } = payload;
-  const store = getMainStore(archives);
-  const repository = archives.repository ?? store.repositories;
+  const [store, repository] = [getMainStore(archives), findResticRepository(archives)];
   const stored = restic && repository ? repository.read(restic, blob, signal) : store.readBlob(blob.digest, signal);
   return requireArchivedFiles(deps).decode(stored, payload);
 }

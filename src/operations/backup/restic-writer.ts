@@ -3,15 +3,22 @@ import { toDataKey } from '../../core/archive/lost-data.ts';
 import { describeTree, type PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
-import type { BlobWriter } from '../../ports/blob-repository.ts';
+import type { BlobWriter, NodeRepositories, NodeWriter } from '../../ports/blob-repository.ts';
 import type { Payloads } from '../../ports/payloads.ts';
 import { getMainStore } from '../archive/store-presence.ts';
 import type { SourceToRead } from './source-copy.ts';
 
-/** Without `archives.restic`, the repositories inside the main store are used. Throws RESTIC_UNFIT without restic. */
+/** Returns where new backups go. Without `archives.restic`, those are the repositories inside the main store. */
+export function findResticRepository(archives: ArchiveBackend): Pick<NodeRepositories, 'open' | 'read'> | undefined {
+  const { repository, nodeRepositories } = archives;
+  if (nodeRepositories || !repository) return nodeRepositories ?? getMainStore(archives).repositories;
+  return { open: (_stack, signal) => repository.open(signal), read: repository.read.bind(repository) };
+}
+
+/** Throws RESTIC_UNFIT without restic. */
 export function openResticWriter(archives: ArchiveBackend, stack: string, signal: AbortSignal): Promise<BlobWriter> {
-  const opening = archives.repository?.open(signal) ?? getMainStore(archives).repositories?.open(stack, signal);
-  if (opening) return opening;
+  const repository = findResticRepository(archives);
+  if (repository) return repository.open(stack, signal);
   throw new Fault(
     'REPOSITORY_REFUSED',
     'the stack backs up to restic, but no repository is configured: set `archives.restic` in windlass.yaml',
@@ -34,13 +41,18 @@ export function planTreeCapture(
   const openCapture = payloads.openCapture?.bind(payloads);
   if (!openNode || !openCapture) return {};
   const place = `${stack}/${toDataKey(identity).replace(' ', '/')}`;
+  let origin: NodeWriter['origin'] = {};
   return {
     tree: {
-      open: async (signal) => openCapture(source, { ...(await openNode(node, signal)), place, exclude, signal }),
+      async open(signal) {
+        const { origin: found, ...opened } = await openNode(node, signal);
+        origin = found;
+        return await openCapture(source, { ...opened, place, exclude, signal });
+      },
       record: async ({ restic, entryCount, addedBytes: _, ...facts }): Promise<PayloadRecord> => ({
         ...identity,
         ...facts,
-        ...describeTree({ ...restic, node }, entryCount, facts.contentBytes ?? facts.plainBytes),
+        ...describeTree({ ...restic, ...origin }, entryCount, facts.contentBytes ?? facts.plainBytes),
       }),
     },
   };

@@ -21,10 +21,10 @@ export interface TreeArchive {
 
 /** Takes a snapshot of the folder `data` in `parent`, and stores no manifest. */
 export async function takeSnapshot(writer: BlobWriter, parent: string, node = 'local'): Promise<PayloadRecord> {
-  const { repository, tags } = await writer.openNode!(node, signal);
+  const { repository, tags, origin } = await writer.openNode!(node, signal);
   const bridge = await RestBridge.start(repository.files);
   try {
-    const args = ['backup', 'data', '--json', '--quiet', '--no-cache', '--insecure-no-password'];
+    const args = ['backup', 'data', '--force', '--json', '--quiet', '--no-cache', '--insecure-no-password'];
     const { stdout } = await promisify(execFile)('restic', [...args, '--tag', ['windlass', ...tags].join(',')], {
       cwd: parent,
       env: { PATH: process.env['PATH'], RESTIC_REPOSITORY: bridge.address },
@@ -33,7 +33,7 @@ export async function takeSnapshot(writer: BlobWriter, parent: string, node = 'l
     const summary = JSON.parse(stdout) as { snapshot_id: string; total_bytes_processed: number };
     const key = await RepositoryKey.open(repository.files);
     const { id: snapshot, tree } = (await key.readSnapshot(summary.snapshot_id))!;
-    const location = { repository: await key.readId(), snapshot, tree, node };
+    const location = { repository: await key.readId(), snapshot, tree, ...origin };
     return { ...payloadOf('data', ''), ...describeTree(location, 2, summary.total_bytes_processed) };
   } finally {
     bridge.close();

@@ -19,12 +19,13 @@ interface OpenRepository {
 /** Opens the repository of the stack's node at once, so that a backup fails before it touches the stack. */
 export async function openBackupWriter(
   getRepository: (node: string) => NodeRepository,
-  { stack, isRemote }: { readonly stack: string; readonly isRemote: boolean },
+  { stack, isRemote, isExternal }: { readonly stack: string; readonly isRemote: boolean; readonly isExternal: boolean },
   openSignal: AbortSignal,
 ): Promise<BlobWriter> {
   const run = randomBytes(16).toString('hex');
   const tags = [formatRunTag(run), formatStackTag(stack)];
   const ownNode = getNodeName(stack);
+  const describe = (node: string): NodeWriter['origin'] => ({ node, ...(isExternal && { external: true }) });
   const opened = new Map<string, Promise<OpenRepository>>();
   const open = (node: string, signal: AbortSignal): Promise<OpenRepository> => {
     if (!opened.has(node)) opened.set(node, openRepository(getRepository(node), signal));
@@ -44,11 +45,11 @@ export async function openBackupWriter(
         putSnapshot(session.restic, source, { tags, signal: session.signal, onStart: () => {} }),
       );
       const id = await key.readId();
-      return { blob, restic: { repository: id, snapshot: snapshot.id, tree: snapshot.tree, node: ownNode } };
+      return { blob, restic: { repository: id, snapshot: snapshot.id, tree: snapshot.tree, ...describe(ownNode) } };
     },
     async openNode(node, signal): Promise<NodeWriter> {
       const { repository } = await begin(node, signal);
-      return { repository: { files: repository.options.files, isRemote }, tags };
+      return { repository: { files: repository.options.files, isRemote }, tags, origin: describe(node) };
     },
     async close() {
       const results = await Promise.allSettled(opened.values());

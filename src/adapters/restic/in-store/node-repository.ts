@@ -1,5 +1,6 @@
 // The restic repository of one node inside an archive store. Backups, copies and reads share it, while a prune or a
 // repair needs it alone. A lock on this host enforces that, and ends with its process.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
@@ -13,6 +14,7 @@ import type { ResticSnapshot } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { WRITE_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { createRepository } from './create-repository.ts';
+import { indexLeftoverPacks } from './index-packs.ts';
 import { RepositoryRecords } from './repository-records.ts';
 
 const POLL_MS = 200;
@@ -21,14 +23,23 @@ const POLL_MS = 200;
 export const isSnapshotAt = ({ id, original, tree }: ResticSnapshot, location: ResticLocation): boolean =>
   (id === location.snapshot || original === location.snapshot) && tree === location.tree;
 
+export interface NodeOptions extends SessionOptions {
+  /** The local directory of the records and locks. */
+  readonly directory: string;
+  /** Creates the repository in another way than without a password. */
+  readonly create: ((signal: AbortSignal) => Promise<void>) | undefined;
+}
+
 export class NodeRepository {
   readonly records: RepositoryRecords;
   /** For commands that need the shared lock. */
   readonly options: SessionOptions;
   readonly #files: RepositoryFiles;
+  readonly #createOther: NodeOptions['create'];
 
-  constructor(options: SessionOptions, recordsDirectory: string) {
-    this.records = new RepositoryRecords(recordsDirectory);
+  constructor({ directory, create, ...options }: NodeOptions) {
+    this.records = new RepositoryRecords(directory);
+    this.#createOther = create;
     this.#files = options.files;
     this.options = { ...options, files: this.#recordLocks('shared-lock') };
   }
@@ -65,7 +76,7 @@ export class NodeRepository {
   async shareForWriting(signal: AbortSignal, model?: RepositoryFiles): Promise<HeldLock> {
     if (!(await this.exists())) await this.#create(model, signal);
     else if ((await this.#listUnindexedRuns()).length > 0 || (await this.records.read('flag', 'damaged')))
-      // Another controller may be writing, or the credentials may not delete. Some data is then sent again.
+      // Another controller may be writing, or the credentials may not delete. The repair is then tried next time.
       await this.useAlone(0, signal, (session) => this.mend(session)).catch(
         ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'),
       );
@@ -101,9 +112,9 @@ export class NodeRepository {
    */
   async mend(session: StoreSession): Promise<void> {
     const runs = await this.#listUnindexedRuns();
+    if (runs.length > 0) await indexLeftoverPacks(this.options, session.signal);
     if (await this.records.read('flag', 'damaged'))
       await repairRepository(session, await this.records.preparePath('damaged-packs'));
-    else await session.runLocking(() => session.restic.repairIndex(session.signal));
     await this.records.delete('flag', 'damaged');
     for (const run of runs) await this.records.put('indexed', run);
   }
@@ -116,7 +127,7 @@ export class NodeRepository {
   async #create(model: RepositoryFiles | undefined, signal: AbortSignal): Promise<void> {
     const lock = await this.#lock('creator', 'exclusive', Number.POSITIVE_INFINITY, signal);
     try {
-      if (!(await this.exists())) await createRepository(this.options, model, signal);
+      if (!(await this.exists())) await (this.#createOther?.(signal) ?? createRepository(this.options, model, signal));
     } finally {
       lock?.release();
     }

@@ -1,5 +1,7 @@
 // The restic repositories inside one archive store, of which each node has its own, so that a node can neither read
 // nor spoil the backups of another. They have no password, because the store protects them as it does its blobs.
+// The folder of `archives.restic` is presented in the same way.
+
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
@@ -26,6 +28,7 @@ import { copyPayloads } from './copy-payloads.ts';
 import { NodeRepository } from './node-repository.ts';
 import { pruneRepository } from './prune-repository.ts';
 import { listTree, scanTree } from './read-tree.ts';
+import { RepositoryRecords } from './repository-records.ts';
 import { verifySnapshot } from './verify-snapshot.ts';
 
 const FULL_STORE_BYTES = 1024 ** 3;
@@ -38,8 +41,13 @@ export interface StoreRepositoriesOptions extends Omit<SessionOptions, 'files'> 
   readonly directory: string;
   readonly isRemote: boolean;
   /** Throws to refuse a writer. */
-  beforeAdding(): Promise<void>;
+  beforeAdding(signal: AbortSignal): Promise<void>;
   freeBytes(): Promise<number | null>;
+  /** Set for the repositories in the folder of `archives.restic`. The password file is null if there is no such folder. */
+  readonly external?: {
+    readonly passwordFile: string | null;
+    create(node: string, signal: AbortSignal): Promise<void>;
+  };
 }
 
 export class StoreRepositories implements SnapshotReader, TreeReader, NodeRepositories {
@@ -51,20 +59,30 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   }
 
   readonly #getRepository = (node: string): NodeRepository => {
-    const { openFiles, directory, programs, cacheDirectory } = this.#options;
-    return new NodeRepository({ programs, cacheDirectory, files: openFiles(node) }, join(directory, node));
+    const { openFiles, directory, programs, cacheDirectory, external } = this.#options;
+    return new NodeRepository({
+      programs,
+      cacheDirectory,
+      files: openFiles(node),
+      directory: join(directory, node),
+      create: external && ((signal) => external.create(node, signal)),
+    });
   };
+
+  mayHold({ node, external }: ResticLocation): boolean {
+    return node !== undefined && (external === true || !this.#options.external);
+  }
 
   // --- writing
 
   async open(stack: string, signal: AbortSignal): Promise<BlobWriter> {
-    const { isRemote, beforeAdding } = this.#options;
-    await beforeAdding();
-    return await openBackupWriter(this.#getRepository, { stack, isRemote }, signal);
+    const { isRemote, beforeAdding, external } = this.#options;
+    await beforeAdding(signal);
+    return await openBackupWriter(this.#getRepository, { stack, isRemote, isExternal: external !== undefined }, signal);
   }
 
   async copyFrom(...[payloads, options]: Parameters<NodeRepositories['copyFrom']>): Promise<CopiedSnapshots> {
-    await this.#options.beforeAdding();
+    await this.#options.beforeAdding(options.signal);
     const verify = (payload: NodePayload) => this.verify(payload, 'full', options.signal);
     return await copyPayloads(this.#getRepository, payloads, { ...options, verify });
   }
@@ -72,7 +90,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   async markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void> {
     for (const [node, ofNode] of Map.groupBy(locations, (location) => location.node)) {
       if (node === undefined) continue;
-      const { records } = this.#getRepository(node);
+      const records = this.#openRecords(node);
       for (const { snapshot } of ofNode) await records.delete('unneeded', snapshot);
       // The stack's earlier attempts have ended too, and the next prune removes what this one did not reuse.
       const runs: string[] = [];
@@ -84,8 +102,11 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   }
 
   async markUnreferenced(locations: readonly ResticLocation[]): Promise<void> {
+    const { external, openFiles } = this.#options;
+    if (external?.passwordFile === null) return;
     for (const { node, snapshot } of locations)
-      if (node !== undefined) await this.#getRepository(node).records.put('unneeded', snapshot);
+      if (node !== undefined && (external || (await openFiles(node).getSize('config')) !== null))
+        await this.#openRecords(node).put('unneeded', snapshot);
   }
 
   async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
@@ -112,9 +133,13 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
 
   async locate(location: ResticLocation, signal?: AbortSignal): Promise<SnapshotAddress | null> {
     const { node } = location;
-    if (node === undefined) return null;
+    if (node === undefined || !this.mayHold(location)) return null;
     const snapshot = await this.#getRepository(node).find(location, signal);
-    return snapshot === null ? null : { repository: this.#options.formatAddress(node), snapshot };
+    const { formatAddress, external } = this.#options;
+    const passwordFile = external?.passwordFile;
+    return snapshot === null
+      ? null
+      : { repository: formatAddress(node), ...(passwordFile && { passwordFile }), snapshot };
   }
 
   withTree<T>({ restic }: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T> {
@@ -145,6 +170,10 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
       );
     for await (const _ of this.read(restic, blob, signal));
     return { sizeBytes: blob.sizeBytes, isSample: false };
+  }
+
+  #openRecords(node: string): RepositoryRecords {
+    return new RepositoryRecords(join(this.#options.directory, node));
   }
 
   async #use<T>(

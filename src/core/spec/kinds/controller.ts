@@ -250,8 +250,13 @@ const Restic = Type.Object(
           'a file of NAME=value lines for the backend, such as AWS_ACCESS_KEY_ID, on the host of the controller',
       }),
     ),
+    retired: Type.Optional(
+      Type.Boolean({
+        description: 'keeps this repository for its old archives, while new backups go to the main store',
+      }),
+    ),
   },
-  { ...strict, description: 'the restic repository for volume data (restic 0.18 or newer)' },
+  { ...strict, description: 'a restic repository to use instead of those inside the main store' },
 );
 
 const SecretRef = Type.String({

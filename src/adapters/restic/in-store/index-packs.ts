@@ -1,0 +1,42 @@
+// Adds the packs of an interrupted backup or copy to the index, so that the next attempt need not send their data again.
+import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
+import { RepositoryKey } from '../repository-key.ts';
+import { type SessionOptions, StoreSession } from '../store-session.ts';
+import { openMemoryFiles } from './memory-files.ts';
+
+const INDEXED_PACK = /"id":"([0-9a-f]{64})","blobs"/g;
+
+/** restic is shown a repository with only those packs, so it reads and deletes nothing else. No backup may be running. */
+export async function indexLeftoverPacks(options: SessionOptions, signal: AbortSignal): Promise<void> {
+  const { files } = options;
+  const packs = await listUnindexedPacks(files, signal);
+  if (packs.length === 0) return;
+  const written = new Map<string, Uint8Array>();
+  const memory = openMemoryFiles(files.url, written);
+  const choose = (path: string): RepositoryFiles => (/^(?:config|keys\/|data\/)/.test(path) ? files : memory);
+  const view: RepositoryFiles = {
+    ...memory,
+    getSize: (path) => choose(path).getSize(path),
+    read: (path, fromByte, maxBytes) => choose(path).read(path, fromByte, maxBytes),
+    list: async (folder) => (folder === 'data/' ? packs : await choose(folder).list(folder)),
+  };
+  await StoreSession.use({ ...options, files: view, cacheDirectory: null }, signal, (session) =>
+    session.restic.repairIndex(session.signal),
+  );
+  for (const [path, bytes] of written) if (path.startsWith('index/')) await files.write(path, bytes);
+}
+
+async function listUnindexedPacks(files: RepositoryFiles, signal: AbortSignal): ReturnType<RepositoryFiles['list']> {
+  const key = await RepositoryKey.open(files);
+  const packs = new Map((await files.list('data/')).flatMap((pack) => (ID.test(pack.name) ? [[pack.name, pack]] : [])));
+  for (const { name } of await files.list('index/')) {
+    signal.throwIfAborted();
+    const bytes = ID.test(name) ? await files.read(toFilePath('index/', name), 0, MAX_FILE_BYTES) : undefined;
+    const index = bytes && key.unseal(bytes);
+    // An index that cannot be read may list any of the packs.
+    if (index === null) return [];
+    for (const [, pack] of index?.matchAll(INDEXED_PACK) ?? []) packs.delete(pack!);
+  }
+  return [...packs.values()];
+}
