@@ -17,6 +17,8 @@ export interface NodeWriter {
   readonly tags: readonly string[];
   /** The fields of a `ResticLocation` that name this repository. */
   readonly origin: Pick<ResticLocation, 'node' | 'external'>;
+  /** Makes the next backup repair the repository first. */
+  noteDamage(): Promise<void>;
 }
 
 export interface SnapshotAddress {

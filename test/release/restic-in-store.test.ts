@@ -115,6 +115,14 @@ it('keeps the progress of an interrupted first backup through a prune', TIMEOUT,
   expect((await store.verify(id)).wrong).toEqual([]);
 });
 
+it('keeps the snapshot of a manifest that was lost instead of removed', TIMEOUT, async () => {
+  const { dir, store } = setUp();
+  const { id, payload } = await backUpFolder(store, dir);
+  rmSync(join(dir, 'store/manifests', `${id}.json`));
+  await store.collect();
+  expect(await store.trees!.locate(payload.restic!)).not.toBeNull();
+});
+
 it('repairs the repository before the next backup, which then inherits no damage', TIMEOUT, async () => {
   const { dir, store, addFile, repository } = setUp();
   addFile('photo', MIB);

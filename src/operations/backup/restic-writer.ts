@@ -45,9 +45,19 @@ export function planTreeCapture(
   return {
     tree: {
       async open(signal) {
-        const { origin: found, ...opened } = await openNode(node, signal);
+        const { origin: found, noteDamage, ...opened } = await openNode(node, signal);
         origin = found;
-        return await openCapture(source, { ...opened, place, exclude, signal });
+        const fail = async (error: unknown): Promise<never> => {
+          if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await noteDamage().catch(() => {});
+          throw error;
+        };
+        const capture = await openCapture(source, { ...opened, place, exclude, signal }).catch(fail);
+        if ('obstacle' in capture) return capture;
+        return {
+          copy: (options) => capture.copy(options).catch(fail),
+          finish: (...options) => capture.finish(...options).catch(fail),
+          close: () => capture.close(),
+        };
       },
       record: async ({ restic, entryCount, addedBytes: _, ...facts }): Promise<PayloadRecord> => ({
         ...identity,

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { canonicalBytes } from '../../../src/core/archive/canonical-json.ts';
 import {
+  chooseManifestVersion,
   computeArchiveId,
   encodeGroup,
   encodeManifest,
@@ -10,6 +11,7 @@ import {
   type Manifest,
   readManifest,
 } from '../../../src/core/archive/manifest.ts';
+import { describeTree } from '../../../src/core/archive/payload.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from './sample.ts';
 
@@ -130,6 +132,26 @@ describe('a payload in a restic repository', () => {
 
   it('is rejected in a version 1 manifest', () => {
     expect(readValue({ ...sample({}), version: 1 })).toMatch(/^ARCHIVE_HOSTILE /);
+  });
+});
+
+describe('a folder that restic has walked', () => {
+  const restic = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64), node: 'edge' };
+  const payload = { ...payloadOf('data', 'x'), ...describeTree(restic, 2, 5) };
+  const read = (change: object, version = 8) =>
+    readValue(sampleManifest({ version, payloads: [{ ...payload, ...change }] }));
+
+  it('needs version 8, which no other archive gets', () => {
+    expect(chooseManifestVersion([payload], false)).toBe(8);
+    expect(chooseManifestVersion([payloadOf('data', 'x')], true)).toBe(7);
+    expect(chooseManifestVersion([payloadOf('data', 'x')], false)).toBe(6);
+    expect(() => encodeManifest(sampleManifest({ version: 8, payloads: [payload] }))).not.toThrow();
+    expect(read({}, 7)).toMatch(/^ARCHIVE_HOSTILE /);
+  });
+
+  it('is refused with another tree ID than its digest, or a node that is a path', () => {
+    expect(read({ restic: { ...restic, tree: 'd'.repeat(64) } })).toMatch(/^ARCHIVE_HOSTILE /);
+    expect(read({ restic: { ...restic, node: '../edge' } })).toMatch(/^ARCHIVE_INVALID /);
   });
 });
 

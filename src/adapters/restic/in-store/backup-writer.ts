@@ -49,7 +49,12 @@ export async function openBackupWriter(
     },
     async openNode(node, signal): Promise<NodeWriter> {
       const { repository } = await begin(node, signal);
-      return { repository: { files: repository.options.files, isRemote }, tags, origin: describe(node) };
+      return {
+        repository: { files: repository.options.files, isRemote },
+        tags,
+        origin: describe(node),
+        noteDamage: () => repository.records.put('flag', 'damaged'),
+      };
     },
     async close() {
       const results = await Promise.allSettled(opened.values());

@@ -9,6 +9,7 @@ import { asArchiveFault } from '../../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../../archive/store-lock.ts';
 import { resticCancelledFault } from '../output.ts';
 import { repairRepository } from '../repair-repository.ts';
+import { TEMP_FOLDER } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import type { ResticSnapshot } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
@@ -18,6 +19,7 @@ import { indexLeftoverPacks } from './index-packs.ts';
 import { RepositoryRecords } from './repository-records.ts';
 
 const POLL_MS = 200;
+const PROBE = `${TEMP_FOLDER}probe`;
 
 /** A copy gets a new ID, and remembers the first one. */
 export const isSnapshotAt = ({ id, original, tree }: ResticSnapshot, location: ResticLocation): boolean =>
@@ -160,6 +162,9 @@ export class NodeRepository {
       ...files,
       write: async (path, bytes) => {
         const id = toLockId(path);
+        // Credentials that may not delete could never release an exclusive lock, and must fail before they take one.
+        if (id && kind === 'exclusive-lock')
+          await files.write(PROBE, Buffer.from('\n')).then(() => files.remove(PROBE));
         if (id) await this.records.put(kind, id);
         await files.write(path, bytes);
       },

@@ -45,11 +45,14 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
   const resumable = await listResumableRuns(repository, interrupted, snapshots.filter(isNeeded), input);
   const abandoned = interrupted.filter((run) => !resumable.has(run));
   const endedTags = new Set([...abandoned, ...finished].map(formatRunTag));
-  const obsolete = snapshots.filter(
-    (snapshot) =>
-      !isNeeded(snapshot) &&
-      (unneeded.has(snapshot.original) || unneeded.has(snapshot.id) || snapshot.tags.some((tag) => endedTags.has(tag))),
-  );
+  // A snapshot that a manifest has named stays until that archive is removed, even if the manifest is lost.
+  const archived = new Set<string>();
+  for (const run of finished)
+    for (const id of (await records.read('finished', run))?.text.split('\n') ?? []) archived.add(id);
+  const isRemoved = ({ id, original }: ResticSnapshot): boolean => unneeded.has(id) || unneeded.has(original);
+  const isLeftOver = ({ id, tags }: ResticSnapshot): boolean =>
+    !archived.has(id) && tags.some((tag) => endedTags.has(tag));
+  const obsolete = snapshots.filter((snapshot) => !isNeeded(snapshot) && (isRemoved(snapshot) || isLeftOver(snapshot)));
   if (obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
   const ids = obsolete.map(({ id }) => id);
   await session.runLocking(() => restic.forget(ids, { signal }));

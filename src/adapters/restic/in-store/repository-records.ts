@@ -1,12 +1,12 @@
 // What this controller remembers about one repository inside a store, as one small file for each fact. Losing a record
 // wastes space or time, and never data.
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nullIfMissing } from '../../files/errno.ts';
 
 /**
  * - `running`: a backup or copy that has stored no manifest yet, with the name of its stack.
- * - `finished`: one that has, and that may have left snapshots which the manifest does not name.
+ * - `finished`: one that has, with the snapshots that the manifest names. The run may have left others.
  * - `indexed`: a run that was interrupted, and whose packs have been added to the index since.
  * - `unneeded`: a snapshot whose archive was removed, or has not been stored yet.
  * - `shared-lock` and `exclusive-lock`: a lock file that this controller has written to the repository.
@@ -39,10 +39,6 @@ export class RepositoryRecords {
       stat(path).catch(nullIfMissing),
     ]);
     return text === null || stats === null ? null : { text, atMs: stats.mtimeMs };
-  }
-
-  async move(id: string, from: RecordKind, to: RecordKind): Promise<void> {
-    await rename(this.#toPath(from, id), this.#toPath(to, id)).catch(nullIfMissing);
   }
 
   async delete(kind: RecordKind, id: string): Promise<void> {

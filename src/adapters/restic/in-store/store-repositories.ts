@@ -97,7 +97,10 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
       for (const run of await records.list('running'))
         if ((await records.read('running', run))?.text === stack) runs.push(run);
       if (runs.length > 1) await records.put('flag', 'unpruned');
-      for (const run of runs) await records.move(run, 'running', 'finished');
+      for (const run of runs) {
+        await records.put('finished', run, ofNode.map(({ snapshot }) => snapshot).join('\n'));
+        await records.delete('running', run);
+      }
     }
   }
 
