@@ -1,9 +1,11 @@
 // Applies the declared owner and mode to each volume before its first use, and when a commit changes them.
 
 import { listProjectContainers, RUNNING } from '../../../core/diff/containers.ts';
+import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { isReplacement } from '../../../core/diff/stages.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
-import type { VolumeOwner } from '../../../core/state/desired.ts';
+import { findPinnedImage } from '../../../core/images/pins.ts';
+import type { DesiredService, VolumeOwner } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -32,8 +34,16 @@ export function listPendingOwners(
   return desired.owners.flatMap((owner) => {
     const user = desired.services.find(({ name, volumes }) => services.has(name) && volumes.includes(owner.volume));
     const isNew = deps.state.volume.owners.get(toVolumeKey(evaluated.name, owner.volume)) === null;
-    return user && (isNew || findFormerOwner(deps, desired, owner)) ? [{ owner, image: user.image }] : [];
+    return user && (isNew || findFormerOwner(deps, desired, owner))
+      ? [{ owner, image: nameLocalImage(evaluated, user) }]
+      : [];
   });
+}
+
+/** The copy of a stack runs the original's build by its ID, so the copy's own tag does not exist. */
+function nameLocalImage({ index, images }: EvaluatedStack, { name, image }: DesiredService): string {
+  const pin = images.pins[name];
+  return (pin && !findObservedImage(index, image) && findPinnedImage(index, pin)?.id) || image;
 }
 
 /** The containers must exist by now, because creating one copies the image's owner onto an empty volume. */
