@@ -1,12 +1,15 @@
-// Tests on a real engine that a rehearsal's copy reaches nothing of production, and leaves nothing behind.
+// Tests on a real engine that the copy of a rehearsal or an opened backup reaches nothing of production, and leaves
+// nothing behind.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { openInBackground, readPage } from '../e2e/opened-backup.ts';
 
 const [SHOP, OTHER] = ['wlt-rh-shop', 'wlt-rh-other'];
 const COPY = `${SHOP}-drill`;
+const OPENED = `${SHOP}-open`;
 const IMAGE = 'windlass-test/busybox:1';
 const HEAD = 'apiVersion: windlass/v1\n';
 const listener = createServer((_request, response) => response.end('host\n'));
@@ -67,15 +70,15 @@ async function readProbes(operation) {
   return runs.find((run) => run.operation === operation).hooks.map(({ actions }) => actions[0].tail);
 }
 
-const listLeftovers = () =>
+const listLeftovers = (project = COPY) =>
   [['ps', '-a'], ['network', 'ls'], ['volume', 'ls'], ['images']]
-    .map((list) => docker(...list, '-q', '--filter', `label=com.docker.compose.project=${COPY}`))
+    .map((list) => docker(...list, '-q', '--filter', `label=com.docker.compose.project=${project}`))
     .join('');
 
 beforeAll(async () => {
   await new Promise((resolve) => listener.listen(0, '0.0.0.0', resolve));
   fleet = new Fleet({ settle: '100ms' });
-  fleet.owns(SHOP, OTHER, COPY);
+  fleet.owns(SHOP, OTHER, COPY, OPENED);
   fleet.removeLeftovers();
   hostFile = join(fleet.dir, 'host-file');
   writeFileSync(hostFile, 'host');
@@ -99,6 +102,38 @@ afterAll(async () => {
   await fleet?.dispose();
   const images = docker('images', '-q', '--filter', `label=com.docker.compose.project=${SHOP}`).split('\n');
   if (images[0]) docker('rmi', '-f', ...new Set(images));
+});
+
+it('relays the ports of an opened backup, which reaches nothing itself and is removed after a kill', async () => {
+  const settings = ['--state', fleet.state, '--settle', '100ms'];
+  const opened = await openInBackground(SHOP, '--port', 'worker:8080', '--port', 'app:8080', ...settings);
+  expect(opened.warnings).toEqual([]);
+  const [worker, app] = [`${OPENED}-worker-1`, `${OPENED}-app-1`];
+  expect(docker('exec', worker, 'sh', '/probe.sh')).toBe('version 1 with 7 rows');
+  expect(docker('port', worker)).toBe('');
+  // The relay shares the worker's network, and must give it nothing to connect to.
+  expect(docker('exec', worker, 'netstat', '-ltn')).not.toMatch(/^tcp(?!.* 127\.0\.0\.11:)/m);
+
+  const serve = (container) => docker('exec', container, 'httpd', '-p', '8080', '-h', '/');
+  serve(worker);
+  expect(opened.ports[0].address).toMatch(/^127\.0\.0\.1:/);
+  expect(await readPage(opened.ports[0].address, '/rows/count')).toBe('7\n');
+  // This service has no network at all, and a restart gives it a new namespace.
+  docker('restart', app);
+  serve(app);
+  expect(await readPage(opened.ports[1].address, '/version')).toBe('1\n');
+
+  const modes = [worker, app].map((container) => `container:${inspect(container).Id}`);
+  const candidates = docker('ps', '-q', '--filter', 'name=windlass-relay-').split('\n');
+  const relays = candidates.filter((id) => modes.includes(inspect(id).HostConfig.NetworkMode));
+  expect(relays).toHaveLength(2);
+  await opened.end('SIGKILL');
+  const isLeft = (id) => docker('ps', '-aq', '--filter', `id=${id}`) !== '';
+  await expect.poll(() => relays.filter(isLeft), { timeout: 120_000, interval: 200 }).toEqual([]);
+  expect(listLeftovers(OPENED)).not.toBe('');
+  await succeed('run', '--once');
+  expect(listLeftovers(OPENED)).toBe('');
+  expect(docker('exec', `${SHOP}-worker-1`, 'cat', '/rows/count')).toBe('8');
 });
 
 it('runs the new build on the archived data, and reaches no live service, volume, host file or listener', async () => {

@@ -103,12 +103,25 @@ describe('an opened backup', () => {
     await fleet.until(() => isOpen);
     const listCopy = () => sim.world.containersOf('shop-open').map(({ name, state }) => `${name} ${state}`);
     const running = listCopy();
+    // The heartbeat of a lease follows the real clock, which falls behind the simulated one.
+    const renewLeases = () => {
+      const { store } = sim.deps;
+      for (const { name, owner } of store.leases())
+        if (name.endsWith('/@open')) store.renew(name, owner, HOUR_MS, sim.clock.nowMs());
+    };
+    const until = (isDone: () => unknown) =>
+      fleet.until(() => {
+        renewLeases();
+        return isDone();
+      });
+    renewLeases();
     await fleet.startController();
     // A change of labels alone would skip the gate.
     sim.source.push({ 'shop/compose.yaml': compose(9).replace('web:1', 'web:2') });
-    await fleet.until(() => fleet.runs(9));
+    await until(() => fleet.runs(9));
+    renewLeases();
     sim.clock.jump(Date.UTC(2026, 0, 1, 0, 29, 58));
-    await fleet.until(() => fleet.listRuns('job').some(({ outcome }) => outcome === 'succeeded'));
+    await until(() => fleet.listRuns('job').some(({ outcome }) => outcome === 'succeeded'));
 
     expect(fleet.listRuns('rehearsal')[0]?.outcome).toBe('succeeded');
     expect(running).toHaveLength(2);
