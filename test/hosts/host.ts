@@ -1,7 +1,9 @@
 // One test host: a real engine behind sshd and TLS, with its own network, processes and root file system.
+import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { findServerProgram } from '../servers.ts';
 import { DIRECT_SOCKET } from './host-config.ts';
 import { type Link, Network } from './network.ts';
@@ -10,6 +12,7 @@ import {
   readIfExists,
   readPidFile,
   run,
+  SEARCH_PATH,
   startProcess,
   waitUntil,
   writePidFile,
@@ -170,7 +173,9 @@ export const getImageArchive = (setFolder: string): string => join(setFolder, 'i
 
 export async function saveImages(archive: string, images: readonly string[]): Promise<void> {
   const source = process.env['DOCKER_HOST'];
-  await run('docker', ...(source ? ['--host', source] : []), 'save', '--output', archive, ...images);
+  const args = [...(source ? ['--host', source] : []), 'save', '--output', archive, ...images];
+  // The images of real applications have hundreds of megabytes, which take minutes on a busy disk.
+  await promisify(execFile)('docker', args, { timeout: 600_000, env: { PATH: SEARCH_PATH } });
 }
 
 /** When process 1 of a PID namespace dies, the kernel kills all others in it. */
