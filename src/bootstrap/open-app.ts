@@ -39,7 +39,9 @@ export async function openApp(
       { detached, user },
     );
   const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
-  const needsSudo = rootsFolder !== undefined && source === null && !isBootstrap;
+  // Any command of root leaves a state directory behind. Without root's settings, `doctor` may still check a new installation.
+  const mayBeOwn = isBootstrap || (checksPaths && warning === undefined);
+  const needsSudo = rootsFolder !== undefined && source === null && !mayBeOwn;
   if (needsSudo && (needs !== 'state' || !existsSync(join(configured.stateDir, 'windlass.db'))))
     throw new SudoNeededError(rootsFolder);
   if (warning !== undefined) warn(`warning: ${warning}`);

@@ -14,6 +14,8 @@ import { COMPOSE_LIKE, isLeftOut } from './skipped.ts';
 
 /** A repository may hold thousands of YAML files of other tools. Those with a telling name are read first. */
 const MAX_FILES = 1_000;
+/** The texts of a batch are in memory together. */
+const BATCH_FILES = 50;
 const YAML_FILE = /\.ya?ml$/i;
 const JOB_NAME = /(?:^|[._/-])jobs?[._/-]/i;
 const DOCUMENT_NAME = /(?:^|\/)(?:stack|fleet|app|backup)\.ya?ml$|^stacks\//i;
@@ -35,7 +37,9 @@ export function* reportUnreadFiles(ctx: LoadContext, declarations: readonly Decl
   // While fleet.yaml is invalid, it is not known which folders hold stacks.
   if (ctx.fleet && !ctx.fleet.value) return;
   const candidates = listCandidates(ctx, declarations);
-  const kinds = yield* batchReads(candidates.map((path) => readKind(ctx, path)));
+  const kinds: string[] = [];
+  for (let start = 0; start < candidates.length; start += BATCH_FILES)
+    kinds.push(...(yield* batchReads(candidates.slice(start, start + BATCH_FILES).map((path) => readKind(ctx, path)))));
   for (const [index, path] of candidates.entries()) {
     const kind = kinds[index];
     // A windlass.yaml is read from the disk, never from a commit.
