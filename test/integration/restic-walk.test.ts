@@ -22,6 +22,7 @@ import { resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { createLayoutReader } from '../../src/adapters/docker/engine-layout.ts';
 import { HelperContainers } from '../../src/adapters/docker/helper/helper-containers.ts';
 import { HelperImage } from '../../src/adapters/docker/helper/helper-image.ts';
+import { setStateDirectory } from '../../src/adapters/files/disk-calls.ts';
 import { openPayloads } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import type { PayloadTarget, WritePayloadOptions } from '../../src/ports/payloads.ts';
@@ -45,9 +46,15 @@ const helpers = new HelperContainers(
   '',
   () => false,
 );
-// The engine counts as another host, so that all guards against a node apply.
-const node = { name: 'attic', helpers, sharesFileSystem: async () => false, readLayout: createLayoutReader(client) };
-const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage: null, node });
+/** Unless a test says otherwise, the engine counts as another host, so that all guards against a node apply. */
+let isThisHost = false;
+const node = {
+  name: 'attic',
+  helpers,
+  sharesFileSystem: async () => isThisHost,
+  readLayout: createLayoutReader(client),
+};
+const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage: null, node, isRoot: false });
 let files: RepositoryFiles;
 
 const getPath = (volume: string): string => docker('volume', 'inspect', '--format', '{{.Mountpoint}}', volume);
@@ -101,6 +108,7 @@ beforeAll(async () => {
   files = await createEmptyRepository(join(root, 'repository'));
 });
 afterEach(() => {
+  isThisHost = false;
   // This fails if a helper container was left behind.
   for (const volume of listVolumes()) docker('volume', 'rm', volume);
 });
@@ -132,12 +140,15 @@ it('returns hard links, holes, pipes, ACLs, attributes and odd names exactly, al
 });
 
 it('leaves out what tar leaves out, and restores a part with the owner of the root', async () => {
+  isThisHost = true;
+  setStateDirectory(root);
   const names = ['a.log', 'b.log', 'c.tmp', 'deep/a.log', 'deep/c.tmp', 'deep/er/c.tmp', 'photos/1', 'photos/.marker'];
   const folders = ['deep', 'deep/er', 'photos'].map((name) => folder(`./${name}/`));
   createSource([folder('./', { uid: 26, mode: 0o700 }), ...folders, ...names.map((name) => file(`./${name}`, name))]);
   const facts = await backUp('excluded', { exclude: ['[!b].log', '**/*.tmp'] });
   expect(facts.entryCount).toBe(10);
   await restore(facts, { part: { without: ['photos'], emptyFolders: [], kept: ['photos/.marker'] } });
+  expect(readdirSync(join(root, 'scratch'))).toEqual([]);
   const flags = ['--anchored', '--no-wildcards-match-slash', '--exclude=./[!b].log', '--exclude=./**/*.tmp'];
   expect(pack(COPY)).toBe(pack(SOURCE, ...flags, '--exclude=./photos/1'));
 });

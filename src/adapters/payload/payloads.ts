@@ -30,6 +30,7 @@ import { HelperContainers } from '../docker/helper/helper-containers.ts';
 import { HelperImage } from '../docker/helper/helper-image.ts';
 import { getStateDirectory } from '../files/disk-calls.ts';
 import type { Programs } from '../process/run.ts';
+import type { ResticHelper } from '../restic/node/restic-helper.ts';
 import { findUnreadableEntry, findUnreadableInHelper, findUnwritablePath } from './access-checks.ts';
 import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
@@ -123,6 +124,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
 
+  /** A scan in the container that restic already uses is much quicker than one in a new container. */
+  const captureHelpers = new WeakMap<PayloadSource, Pick<ResticHelper, 'stream'>>();
   const rootSession = node && new NodeRootSession(node.helpers);
   const mayTouchVolumes = isRoot && transports.includes(transportsByKind['host-path']);
   const openLocalHost = (signal: AbortSignal): DataHost =>
@@ -228,10 +231,11 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const place = {
       location,
       ownerBase: await findOwnerBase(),
-      isTrusted: await isShared(),
+      share: (helper: Pick<ResticHelper, 'stream'> | null) =>
+        void (helper ? captureHelpers.set(source, helper) : captureHelpers.delete(source)),
       assertSameData: (signal: AbortSignal) => assertSameVolume(location, createdAt, signal),
     };
-    return await openTreeCapture({ helpers, stallMs }, place, captureOptions);
+    return await openTreeCapture({ helpers, stallMs, isThisHost: await isShared() }, place, captureOptions);
   }
 
   async function writeTree(
@@ -240,8 +244,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     writeOptions: WritePayloadOptions,
   ): Promise<PayloadWritten> {
     const { restoreTree } = await import('../restic/node/restore-tree.ts');
-    const restore = (from: StoredTree) => restoreTree({ helpers, stallMs }, targets, from, target, writeOptions);
-    if (tree.node === node?.name || (await isShared())) return await restore(tree);
+    const isThisHost = await isShared();
+    const restore = (from: StoredTree) =>
+      restoreTree({ helpers, stallMs, isThisHost }, targets, from, target, writeOptions);
+    if (isThisHost || tree.node === node?.name) return await restore(tree);
     const { withSingleSnapshot } = await import('../restic/node/single-snapshot.ts');
     return await withSingleSnapshot(programs, tree, writeOptions.signal, restore);
   }
@@ -293,6 +299,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const displayName = describePayloadLocation(location);
     const folder = { programs, file: getPayloadFile(location), exclude, displayName, stallMs, onStall, since };
     if (kind === 'host-path') return { ...folder, root: getPayloadHostPath(location) };
+    const open = mayUseHelper ? captureHelpers.get(source) : undefined;
+    if (open) return { ...folder, root: '.', streamInHelper: open.stream.bind(open) };
     if (!mayUseHelper || kind !== 'helper-container' || (await helper.findCommandObstacle(signal)) !== null)
       return null;
     const streamInHelper: FingerprintOptions['streamInHelper'] = (command, signal) =>

@@ -80,8 +80,18 @@ const readSize = async (path: string): Promise<number | null> => (await stat(pat
 export async function readRange(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null> {
   const file = await open(path).catch(nullIfMissing);
   if (file === null) return null;
-  const stream = file.createReadStream({ start: fromByte, end: fromByte + maxBytes - 1, highWaterMark: 1024 * 1024 });
-  return Buffer.concat(await stream.toArray());
+  try {
+    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(maxBytes, (await file.stat()).size - fromByte)));
+    let filled = 0;
+    while (filled < bytes.length) {
+      const { bytesRead } = await file.read(bytes, filled, bytes.length - filled, fromByte + filled);
+      if (bytesRead === 0) break;
+      filled += bytesRead;
+    }
+    return bytes.subarray(0, filled);
+  } finally {
+    await file.close();
+  }
 }
 
 async function writeDurably(

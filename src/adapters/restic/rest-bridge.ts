@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Server } from 'node:http';
 import { createServer as createHttp2Server, type Http2ServerRequest } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import type { Duplex } from 'node:stream';
+import type { Duplex, Readable } from 'node:stream';
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
@@ -19,6 +19,8 @@ const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** Each stream may hold a file in memory. restic opens one for each connection, and one for its lock. */
 const MAX_STREAMS = 6;
+/** Holds nearly every pack. Memory that is not written to costs nothing. */
+const PACK_BUFFER_BYTES = 32 * 1024 * 1024;
 
 type Request = IncomingMessage | Http2ServerRequest;
 
@@ -34,11 +36,16 @@ export class RestBridge {
   readonly #failed = new AbortController();
   readonly #pending = new Set<Promise<Reply>>();
   #server: Server | null = null;
+  /** Set for a helper container, whose `files` keep no pack's bytes after a write. */
+  #packBuffers: Buffer[] | null = null;
+  #checksPacks = true;
   /** Aborts with the store's first error. restic must then be stopped, because it would retry for 15 minutes. */
   readonly failure: AbortSignal = this.#failed.signal;
   sentBytes = 0;
   /** Whether restic asked for a file that is missing or damaged. */
   hasFoundDamage = false;
+  /** Called at the start and at the end of each request. */
+  onRequest: () => void = () => {};
 
   static async start(files: RepositoryFiles): Promise<RestBridge> {
     const bridge = new RestBridge(files);
@@ -65,8 +72,24 @@ export class RestBridge {
     return this.#pending.size > 0;
   }
 
+  /**
+   * Answers a restic on this host, which could change the store anyway. Its packs are not hashed again, because restic
+   * has verified them and no network lies between.
+   */
+  async serveSocket(path: string): Promise<void> {
+    this.#packBuffers = [];
+    this.#checksPacks = false;
+    // While restic waits for the store, a timeout would only make it send the same pack again.
+    this.#server = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, async (request, response) => {
+      const reply = await this.#reply(request);
+      response.writeHead(reply.status, listHeaders(reply)).end(reply.body);
+    });
+    await once(this.#server.listen(path), 'listening');
+  }
+
   /** Answers HTTP/2, which restic speaks to rclone, until the stream ends. */
   serveStream(stream: Duplex): void {
+    this.#packBuffers = [];
     const settings = { initialWindowSize: WINDOW_BYTES, maxFrameSize: 1024 * 1024, maxConcurrentStreams: MAX_STREAMS };
     // The limit on memory is in megabytes, and counts the replies that wait to be sent.
     const maxSessionMemory = (MAX_STREAMS * MAX_FILE_BYTES) / 1e6 + 100;
@@ -96,7 +119,9 @@ export class RestBridge {
       return { status: 403 };
     });
     this.#pending.add(answering);
+    this.onRequest();
     const reply = await answering;
+    this.onRequest();
     this.#pending.delete(answering);
     collectBuffers(reply.body?.length ?? 0);
     return reply;
@@ -162,11 +187,18 @@ export class RestBridge {
   }
 
   async #write(path: string, id: string | undefined, request: Request): Promise<Reply> {
+    const length = Number(request.headers['content-length']);
+    if (!(length <= MAX_FILE_BYTES)) return { status: 400 };
+    const isPack = path.startsWith('data/');
+    const buffers = isPack && length <= PACK_BUFFER_BYTES ? this.#packBuffers : null;
+    const buffer = buffers?.pop() ?? Buffer.allocUnsafe(buffers ? PACK_BUFFER_BYTES : length);
+    const bytes = buffer.subarray(0, length);
+    const mustMatchName = id !== undefined && (this.#checksPacks || !isPack);
     // restic abandons its other uploads when one of its own steps fails. That is no error of the store.
-    const bytes = await readBody(request).catch(() => null);
-    if (bytes === null || (id !== undefined && sha256Hex(bytes) !== id)) return { status: 400 };
+    if (!(await readBody(request, bytes)) || (mustMatchName && sha256Hex(bytes) !== id)) return { status: 400 };
     await this.#files.write(path, bytes);
-    this.sentBytes += bytes.length;
+    buffers?.push(buffer);
+    this.sentBytes += length;
     return { status: 200 };
   }
 }
@@ -176,16 +208,20 @@ const listHeaders = ({ headers, body = '' }: Reply): OutgoingHttpHeaders => ({
   ...headers,
 });
 
-/** Returns null unless the body has its announced length, which is within the limit. It holds the body only once. */
-async function readBody(request: Request): Promise<Buffer | null> {
-  const length = Number(request.headers['content-length']);
-  if (!(length <= MAX_FILE_BYTES)) return null;
-  const body = Buffer.allocUnsafe(length);
+/** Returns false unless the body has exactly the buffer's length. An iterator would copy the body once more. */
+async function readBody(request: Request, buffer: Buffer): Promise<boolean> {
   let filled = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    if (filled + chunk.length > length) return null;
-    filled += chunk.copy(body, filled);
+  const onData = (chunk: Buffer): void => {
+    if (filled < buffer.length) chunk.copy(buffer, filled);
+    filled += chunk.length;
     collectBuffers(chunk.length);
-  }
-  return filled === length ? body : null;
+  };
+  const body: Readable = request;
+  body.on('data', onData);
+  const isComplete = await new Promise<boolean>((resolve) => {
+    body.once('end', () => resolve(true)).once('close', () => resolve(false));
+    body.on('error', () => resolve(false));
+  });
+  body.off('data', onData);
+  return isComplete && filled === buffer.length;
 }

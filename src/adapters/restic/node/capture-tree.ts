@@ -40,10 +40,10 @@ const NEVER_MS = 2 ** 33 * 1000;
 export interface CapturedPlace {
   readonly location: PayloadLocation;
   readonly ownerBase: OwnerBase | null;
-  /** Whether the node shares this host, so that guarding the store against it would be pointless. */
-  readonly isTrusted: boolean;
   /** Throws if the mounted data may not be the place's. */
   assertSameData(signal: AbortSignal): Promise<void>;
+  /** Receives the container for other scans of the place, and null when it is removed. */
+  share(helper: Pick<ResticHelper, 'stream'> | null): void;
 }
 
 /** Returns the reason instead, if restic cannot walk the place. */
@@ -58,14 +58,14 @@ export async function openTreeCapture(
   const key = await RepositoryKey.open(repository.files);
   const repositoryId = await key.readId();
   const parent = findParent(await key.listSnapshots(signal), options.place);
-  const files = await BackupFiles.open(repository.files, key, place.isTrusted);
+  const files = await BackupFiles.open(repository.files, key, node.isThisHost);
   const helper = await ResticHelper.open(
     node,
-    place.location,
-    { access: 'read', capabilities: READ_CAPABILITIES },
+    { location: place.location, access: 'read', capabilities: READ_CAPABILITIES },
     signal,
   );
   if ('obstacle' in helper) return helper;
+  place.share(helper);
   return new ResticCapture({ ...options, ...place, excludeFlags, key, repositoryId, files, helper }, parent);
 }
 
@@ -113,6 +113,7 @@ class ResticCapture implements TreeCapture {
 
   /** A container that cannot be removed now is removed before the node's next helper starts. */
   #removeHelper(): Promise<void> {
+    if (this.#removing === null) this.#context.share(null);
     this.#removing ??= this.#context.helper.remove(true).catch(() => {});
     return this.#removing;
   }
@@ -157,7 +158,7 @@ class ResticCapture implements TreeCapture {
     // After a sync, the next write through mmap sets a ctime. Without writers, it need only end before they resume.
     const syncing = endOthersOnFailure(helper.sync(run));
     const doubtful = new DoubtfulFiles();
-    const changed = parent?.inUse && { ...parent.inUse, onFile: doubtful.add.bind(doubtful) };
+    const changed = parent?.inUse ? { ...parent.inUse, onFile: doubtful.add.bind(doubtful) } : null;
     let totalBytes = 0;
     const scanning = endOthersOnFailure(
       scanPlace(helper, { ...run, exclude, changed }).then((scan) => {

@@ -1,5 +1,6 @@
 // Runs restic in a helper container that has one volume or folder mounted and no network. restic starts a relay in
 // place of rclone, and speaks its REST protocol through the relay and the command's own streams to this process.
+// On this host it uses a socket instead.
 import { Duplex } from 'node:stream';
 import { Fault } from '../../../core/fault.ts';
 import { getAt, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
@@ -12,6 +13,7 @@ import { streamWithStallTimeout, withStallTimeout } from '../../payload/stall-ti
 import { toBind } from '../../payload/transports/helper-container.ts';
 import { describePayloadLocation, type PayloadLocation } from '../../payload/transports/transport.ts';
 import { RestBridge } from '../rest-bridge.ts';
+import { createSocketFolder, IDENTIFY_SCRIPT, type SocketFolder } from './local-socket.ts';
 
 /** Both scripts are constant. The first moves the command's streams to 3 and 4, and restic's output to standard error. */
 const START_SCRIPT = 'exec restic "$@" 3<&0 4>&1 </dev/null >&2';
@@ -20,9 +22,11 @@ const RELAY_SCRIPT = 'cat <&3 4>&- 2>/dev/null & exec cat >&4';
 /** The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. */
 const RESTIC_COMMAND = [
   ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2'],
-  ...['sh', '-c', START_SCRIPT, 'restic', '--repo=rclone:', '--insecure-no-password', '--json'],
-  ...['-o', 'rclone.program=sh', '-o', `rclone.args=-c '${RELAY_SCRIPT}'`, '-o', 'rclone.connections=3'],
+  ...['sh', '-c', START_SCRIPT, 'restic', '--insecure-no-password', '--json'],
+  ...['-o', 'rest.connections=3', '-o', 'rclone.connections=3'],
 ];
+const RELAY_FLAGS = ['--repo=rclone:', '-o', 'rclone.program=sh', '-o', `rclone.args=-c '${RELAY_SCRIPT}'`];
+const PROBE_SCRIPT = `restic version; ${IDENTIFY_SCRIPT}`;
 const MIN_MINOR_VERSION = 18;
 const MAX_ERRORS = 20;
 const MAX_ERROR_LENGTH = 500;
@@ -32,6 +36,8 @@ const SILENT_WORK_MS = 7 * 86_400_000;
 export interface ResticNode {
   readonly helpers: HelperContainers;
   readonly stallMs: number;
+  /** Whether the node shares this host, so that guarding the store against it would be pointless. */
+  readonly isThisHost: boolean;
 }
 
 export interface RunOptions {
@@ -58,47 +64,91 @@ export interface ResticResult {
   readonly summary: UnknownMap | null;
 }
 
-/** The images whose restic has run on a node. */
-const checkedImages = new WeakMap<HelperContainers, string>();
+interface Mount {
+  readonly location: PayloadLocation;
+  readonly access: 'read' | 'write';
+  readonly capabilities: readonly string[];
+}
+
+interface Started {
+  readonly session: DataSession;
+  readonly socketFolder: SocketFolder | null;
+  /** Whether the container can reach a socket in that folder. */
+  readonly hasSocket: boolean;
+}
+
+/** The image whose restic has run on each node. `hasSocket` is null until a socket was offered. */
+const checkedImages = new WeakMap<HelperContainers, { readonly image: string; readonly hasSocket: boolean | null }>();
+
+async function startContainer(
+  { helpers }: ResticNode,
+  { location, access, capabilities }: Mount,
+  offersSocket: boolean,
+  signal: AbortSignal,
+): Promise<Started> {
+  await helpers.removeAbandoned();
+  const image = await helpers.image.ensure('restic');
+  const checked = checkedImages.get(helpers)?.image === image ? checkedImages.get(helpers) : undefined;
+  // The socket only saves time, so a state directory that is full is no error.
+  const socketFolder =
+    offersSocket && checked?.hasSocket !== false ? await createSocketFolder().catch(() => null) : null;
+  const binds = [toBind(location, TREE_ROOT, access), ...(socketFolder ? [socketFolder.bind] : [])];
+  let session: DataSession | undefined;
+  try {
+    session = await helpers.openData({ image, binds, capabilities, workDir: TREE_ROOT }, signal);
+    if (checked && (checked.hasSocket !== null || !socketFolder))
+      return { session, socketFolder, hasSocket: checked.hasSocket === true };
+    const output = (await session.run({ command: ['sh', '-c', PROBE_SCRIPT], signal })).stdout.toString();
+    const [, major, minor] = /^restic (\d+)\.(\d+)/.exec(output) ?? [];
+    if (!(Number(major) > 0 || Number(minor) >= MIN_MINOR_VERSION))
+      throw helpers.image.createFault(`it cannot run restic 0.${MIN_MINOR_VERSION} or newer`);
+    const hasSocket = socketFolder !== null && output.endsWith(`\n${socketFolder.identity}`);
+    checkedImages.set(helpers, { image, hasSocket: socketFolder && hasSocket });
+    return { session, socketFolder, hasSocket };
+  } catch (error) {
+    await socketFolder?.dispose();
+    await session?.remove(true);
+    throw error;
+  }
+}
+
+/** The engine may be unable to mount the state directory. If the data is the cause, the next attempt says so. */
+function ignoreMountRefusal(error: unknown): null {
+  if (error instanceof Fault && (error.code === 'ENGINE_REFUSED' || error.data['reason'] === 'mount-missing'))
+    return null;
+  throw error;
+}
 
 export class ResticHelper {
   /** For example `the volume data`. */
   readonly displayName: string;
   readonly #session: DataSession;
+  #socketFolder: SocketFolder | null;
+  readonly #hasSocket: boolean;
   readonly #stallMs: number;
   readonly #verb: string;
 
   /** Returns the reason instead, if restic cannot run on the node. */
   static async open(
-    { helpers, stallMs }: ResticNode,
-    location: PayloadLocation,
-    { access, capabilities }: { readonly access: 'read' | 'write'; readonly capabilities: readonly string[] },
+    node: ResticNode,
+    mount: Mount,
     signal: AbortSignal,
   ): Promise<ResticHelper | { readonly obstacle: string }> {
-    let session: DataSession | undefined;
     try {
-      await helpers.removeAbandoned();
-      const image = await helpers.image.ensure('restic');
-      session = await helpers.openData({ image, binds: [toBind(location, TREE_ROOT, access)], capabilities }, signal);
-      if (checkedImages.get(helpers) !== image) {
-        const { stdout } = await session.run({ command: ['sh', '-c', 'exec restic version'], signal });
-        const [, major, minor] = /^restic (\d+)\.(\d+)/.exec(stdout.toString()) ?? [];
-        if (!(Number(major) > 0 || Number(minor) >= MIN_MINOR_VERSION))
-          throw helpers.image.createFault(`it cannot run restic 0.${MIN_MINOR_VERSION} or newer`);
-        checkedImages.set(helpers, image);
-      }
-      return new ResticHelper(session, describePayloadLocation(location), stallMs, access);
+      const local = node.isThisHost && (await startContainer(node, mount, true, signal).catch(ignoreMountRefusal));
+      return new ResticHelper(local || (await startContainer(node, mount, false, signal)), mount, node.stallMs);
     } catch (error) {
-      await session?.remove(true);
       const isRefused = error instanceof Fault && ['HELPER_IMAGE_UNAVAILABLE', 'ENGINE_REFUSED'].includes(error.code);
       if (isRefused) return { obstacle: error.message };
       throw error;
     }
   }
 
-  private constructor(session: DataSession, displayName: string, stallMs: number, access: 'read' | 'write') {
+  private constructor({ session, socketFolder, hasSocket }: Started, { location, access }: Mount, stallMs: number) {
     this.#session = session;
-    this.displayName = displayName;
+    this.#socketFolder = socketFolder;
+    this.#hasSocket = hasSocket;
+    this.displayName = describePayloadLocation(location);
     this.#stallMs = stallMs;
     this.#verb = access === 'read' ? 'reading' : 'writing';
   }
@@ -113,10 +163,14 @@ export class ResticHelper {
       // The store has its own time limits.
       if (output.add(line) || bridge.isBusy) activity.resolve();
     };
-    const command = [...RESTIC_COMMAND, ...args];
-    const child = await this.#session.spawn({ command, signal, hasInput: true, onErrorLine });
+    let child: HelperProcess | undefined;
     try {
-      bridge.serveStream(joinStreams(child, () => activity.resolve()));
+      const socket = this.#hasSocket ? await this.#socketFolder?.listen(bridge) : undefined;
+      const command = [...RESTIC_COMMAND, ...(socket ? [`--repo=${socket}`] : RELAY_FLAGS), ...args];
+      child = await this.#session.spawn({ command, signal, hasInput: true, onErrorLine });
+      if (socket) child.stdout.resume();
+      else bridge.serveStream(joinStreams(child));
+      bridge.onRequest = () => activity.resolve();
       let exitCode: number | undefined;
       void child.exited.then((exit) => {
         ({ exitCode } = exit);
@@ -139,18 +193,29 @@ export class ResticHelper {
         );
       return { exitCode, errors, exitMessage, summary };
     } finally {
-      await child.kill();
+      await child?.kill();
+      bridge.close();
       await bridge.drain();
     }
   }
 
-  /** Passes on what a command prints, and throws PAYLOAD_FAILED for a failure with an error that is not harmless. */
-  async stream(
+  /** Passes on what a command prints, and gives up if it stalls. */
+  async read(
     command: readonly string[],
     { signal, onStall }: RunOptions,
     onOutput: (chunk: Buffer) => void,
-    isHarmless: (line: string) => boolean = () => false,
+    isHarmless?: (line: string) => boolean,
   ): Promise<void> {
+    const output = this.stream(command, signal, isHarmless);
+    for await (const chunk of streamWithStallTimeout(output, this.#stallMs, this.#activity, onStall)) onOutput(chunk);
+  }
+
+  /** Runs a command in the data's folder. Throws PAYLOAD_FAILED if it fails with an error that is not harmless. */
+  async *stream(
+    command: readonly string[],
+    signal: AbortSignal,
+    isHarmless: (line: string) => boolean = () => false,
+  ): AsyncGenerator<Buffer> {
     let firstError: string | undefined;
     let hasHarmless = false;
     const onErrorLine = (line: string): void => {
@@ -160,8 +225,7 @@ export class ResticHelper {
     const child = await this.#session.spawn({ command, signal, onErrorLine });
     try {
       child.stdin.end();
-      const output = child.stdout as AsyncIterable<Buffer>;
-      for await (const chunk of streamWithStallTimeout(output, this.#stallMs, this.#activity, onStall)) onOutput(chunk);
+      yield* child.stdout as AsyncIterable<Buffer>;
       const { exitCode } = await child.exited;
       if (signal.aborted) throw toAbortFault(signal);
       if (exitCode === 0 || (exitCode === 1 && hasHarmless && firstError === undefined)) return;
@@ -174,7 +238,7 @@ export class ResticHelper {
 
   /** Writes all dirty pages of the data's file system to its disk. */
   sync(options: RunOptions): Promise<void> {
-    return this.stream(['sync', '-f', TREE_ROOT], options, () => {});
+    return this.read(['sync', '-f', TREE_ROOT], options, () => {});
   }
 
   /** Writes a list of patterns into the container, and returns its path there. */
@@ -187,8 +251,10 @@ export class ResticHelper {
   }
 
   /** Ends every program in the container. */
-  remove(hasFailed: boolean): Promise<void> {
-    return this.#session.remove(hasFailed);
+  async remove(hasFailed: boolean): Promise<void> {
+    const socketFolder = this.#socketFolder;
+    this.#socketFolder = null;
+    await this.#session.remove(hasFailed).finally(() => socketFolder?.dispose());
   }
 
   get #activity(): string {
@@ -249,14 +315,19 @@ class ResticOutput {
 }
 
 /** Errors of the connection are left out, because the program's exit reports them. */
-function joinStreams({ stdin, stdout }: HelperProcess, onData: () => void): Duplex {
+function joinStreams({ stdin, stdout }: HelperProcess): Duplex {
   const joined = new Duplex({
     read: () => void stdout.resume(),
-    write: (chunk: Buffer, _encoding, done) => void stdin.write(chunk, () => done()),
+    // HTTP/2 writes a reply as many small frames at once.
+    writev(chunks, done) {
+      stdin.cork();
+      for (const [index, { chunk }] of chunks.entries())
+        stdin.write(chunk, index === chunks.length - 1 ? () => done() : undefined);
+      stdin.uncork();
+    },
   });
   stdout.once('end', () => joined.push(null));
   stdout.on('data', (chunk: Buffer) => {
-    onData();
     if (!joined.push(chunk)) stdout.pause();
   });
   return joined.on('error', () => {});

@@ -63,7 +63,7 @@ class TreeRestore {
     let [hasWritten, hasFailed] = [false, false];
     try {
       const helper = await this.#openHelper(signal);
-      await helper.stream(['find', TREE_ROOT, '-mindepth', '1', '-print', '-quit'], { signal }, () => {
+      await helper.read(['find', TREE_ROOT, '-mindepth', '1', '-print', '-quit'], { signal }, () => {
         throw notEmptyFault(this.#location);
       });
       assertOwnership?.();
@@ -83,7 +83,11 @@ class TreeRestore {
     await this.#helper?.remove(false);
     this.#helper = null;
     const capabilities = this.#needsAdmin ? [...WRITE_CAPABILITIES, 'SYS_ADMIN'] : WRITE_CAPABILITIES;
-    const helper = await ResticHelper.open(this.#node, this.#location, { access: 'write', capabilities }, signal);
+    const helper = await ResticHelper.open(
+      this.#node,
+      { location: this.#location, access: 'write', capabilities },
+      signal,
+    );
     if ('obstacle' in helper)
       throw new Fault(
         'PAYLOAD_NO_WAY',
@@ -175,7 +179,7 @@ class TreeRestore {
     try {
       this.#options.assertOwnership?.();
       const helper = await this.#openHelper(signal);
-      await helper.stream(['find', TREE_ROOT, '-mindepth', '1', '-delete', '-printf', '.'], { signal }, () => {});
+      await helper.read(['find', TREE_ROOT, '-mindepth', '1', '-delete', '-printf', '.'], { signal }, () => {});
     } catch {}
   }
 }

@@ -98,7 +98,7 @@ export async function scanPlace(helper: ResticHelper, options: ScanOptions): Pro
     if (rest.length > MAX_RECORD_LENGTH) throw failedFault(`a path is longer than ${MAX_RECORD_LENGTH} bytes`);
     hash.update(records.map((record) => (record.startsWith('/') ? addPath(record) : addEntry(record))).join(''));
   }
-  await helper.stream(buildFindCommand(options), options, onOutput, (line) =>
+  await helper.read(buildFindCommand(options), options, onOutput, (line) =>
     line.endsWith(': No such file or directory'),
   );
   if (rest !== '' || scan.entryCount === 0 || !Number.isFinite(scan.plainBytes))
