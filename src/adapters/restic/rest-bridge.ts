@@ -1,6 +1,6 @@
 // Serves a store's restic repository to restic, as its REST backend, for the length of one operation: on loopback to
-// a restic on this host, or over the streams of one in a helper container.
-// restic thereby uses the store's own credentials, host keys, proxy, retries and encryption, and never sees them.
+// a restic on this host, or to one in a helper container, over its streams or a socket. restic thereby uses the store's
+// own credentials, host keys, proxy, retries and encryption, and never sees them.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Server } from 'node:http';
@@ -36,6 +36,7 @@ export class RestBridge {
   readonly #failed = new AbortController();
   readonly #pending = new Set<Promise<Reply>>();
   #server: Server | null = null;
+  #stream: Duplex | null = null;
   /** Set for a helper container, whose `files` keep no pack's bytes after a write. */
   #packBuffers: Buffer[] | null = null;
   #checksPacks = true;
@@ -90,6 +91,7 @@ export class RestBridge {
   /** Answers HTTP/2, which restic speaks to rclone, until the stream ends. */
   serveStream(stream: Duplex): void {
     this.#packBuffers = [];
+    this.#stream = stream;
     const settings = { initialWindowSize: WINDOW_BYTES, maxFrameSize: 1024 * 1024, maxConcurrentStreams: MAX_STREAMS };
     // The limit on memory is in megabytes, and counts the replies that wait to be sent.
     const maxSessionMemory = (MAX_STREAMS * MAX_FILE_BYTES) / 1e6 + 100;
@@ -109,6 +111,7 @@ export class RestBridge {
   }
 
   close(): void {
+    this.#stream?.destroy();
     this.#server?.close();
     this.#server?.closeAllConnections();
   }
