@@ -83,9 +83,10 @@ function formatChange({ path, settings }: FileChange): readonly string[] {
     return Object.values(settings)
       .flat()
       .map((root) => `${path}: allow ${root}`);
-  // The table already shows the items of the lists.
+  // The tables already show the items of the other lists.
+  const isShown = (key: string, value: unknown): boolean => !Array.isArray(value) || key.endsWith('.restic');
   const parts = Object.entries(settings).map(
-    ([key, value]) => `${key.replace(/^backup\./, '')}${Array.isArray(value) ? '' : ` ${formatValue(value)}`}`,
+    ([key, value]) => `${key.replace(/^backup\./, '')}${isShown(key, value) ? ` ${formatValue(value)}` : ''}`,
   );
   return [`${path}: ${parts.join('; ')}`];
 }
