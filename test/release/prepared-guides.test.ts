@@ -1,6 +1,8 @@
-// Follows the guides whose reader brings something along: a registry, a password store, Gitea's image, or stacks to take away.
+// Follows the guides whose reader brings something along: a registry, a password store, Gitea's image, restic, or stacks
+// to take away.
 import { dirname } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
+import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
 import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
@@ -84,6 +86,18 @@ it.concurrent('Use a secret store', PATIENTLY, async (context) => {
     gpg --batch --passphrase '' --quick-generate-key anna@example.org future-default
     pass init anna@example.org`);
   await follow('guides/use-a-secret-store.md');
+});
+
+it.concurrent('Back up a large library', PATIENTLY, async (context) => {
+  ensureRestic();
+  const { terminal, follow, run } = await startTrial(context);
+  terminal.substitute('gallery', `${terminal.prefix}gallery`);
+  await follow('guides/back-up-a-large-library.md');
+  expect(Number(await run('du -sm ../state/archives | cut -f1'))).toBeLessThan(110);
+  const digest = 'find . -type f | LC_ALL=C sort | xargs sha256sum | sha256sum';
+  expect(await run(`(cd ../restored && ${digest})`)).toBe(
+    await run(`docker exec -w /photos gallery-app-1 sh -c '${digest}'`),
+  );
 });
 
 it.concurrent('Leave Windlass', PATIENTLY, async (context) => {

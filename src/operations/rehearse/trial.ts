@@ -119,7 +119,7 @@ export class Trial {
     this.#step = 'restore';
     const members = await withBulkData(ctx.deps, this.#members, planned.snapshot.fleet.stacks, null, signal);
     this.#members = members;
-    this.#gaps = [...this.#gaps, ...members.flatMap(({ bulk }) => bulk.map(describeLeftOutFiles))];
+    this.#gaps = [...members.flatMap(({ bulk }) => bulk.map(describeLeftOutFiles)), ...this.#gaps];
     const { vault, followLive } = createRehearsalVault(ctx.deps, stack, this.#copy);
     const contexts = this.#openContexts(vault);
     const { isolated } = contexts;

@@ -22,13 +22,16 @@ export async function writeArchived(
 ): Promise<void> {
   const { store } = requireArchiveTools(journal.ctx.deps).archives;
   const label = target.kind === 'volume' ? `volume ${target.name}` : `folder ${basename(target.path)}`;
+  const partial = journal.plan.parts?.find(({ kind, name }) => kind === expected.kind && name === expected.name);
+  // restic reads only the part, whereas a tar is read to its end.
+  const plainBytes = partial && expected.format === 'restic' ? partial.sizeBytes : expected.plainBytes;
   const written = await journal.withProgress((report) => {
     const options: WritePayloadOptions = {
       signal,
-      expected,
-      part: journal.plan.parts?.find(({ kind, name }) => kind === expected.kind && name === expected.name)?.part,
+      expected: { ...expected, plainBytes },
+      part: partial?.part,
       assertOwnership: assertLeasesHeld,
-      onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, expected.plainBytes),
+      onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, plainBytes),
     };
     if (expected.format !== 'restic')
       return host.write(() => store.readBlob(expected.blob.digest, signal), target, options);
