@@ -2,10 +2,9 @@
 // in restic's `doc/design.rst`. It is used only for the small files of a repository whose key this process and the node
 // both have, so the tag guards against damage, and need not be computed in constant time.
 import { createCipheriv, randomBytes } from 'node:crypto';
+import { poly1305 } from '@noble/ciphers/_poly1305.js';
 
 const BLOCK_BYTES = 16;
-const PRIME = 2n ** 130n - 5n;
-const CLAMP = 0x0ffffffc0ffffffc0ffffffc0fffffffn;
 
 export interface CipherKey {
   readonly encrypt: Buffer;
@@ -28,23 +27,8 @@ export function decrypt(key: CipherKey, sealed: Uint8Array): Buffer | null {
   return createCipheriv('aes-256-ctr', key.encrypt, nonce).update(data);
 }
 
-const readBlock = (bytes: Buffer, offset = 0): bigint =>
-  bytes.readBigUInt64LE(offset) | (bytes.readBigUInt64LE(offset + 8) << 64n);
-
 /** Node offers Poly1305 only together with ChaCha20. */
 function computeTag({ k, r }: CipherKey, nonce: Buffer, data: Buffer): Buffer {
-  const factor = readBlock(r) & CLAMP;
-  const wholeBytes = data.length - (data.length % BLOCK_BYTES);
-  let sum = 0n;
-  for (let offset = 0; offset < wholeBytes; offset += BLOCK_BYTES)
-    sum = ((sum + readBlock(data, offset) + 2n ** 128n) * factor) % PRIME;
-  if (wholeBytes < data.length) {
-    const last = Buffer.concat([data.subarray(wholeBytes), Buffer.of(1)], BLOCK_BYTES);
-    sum = ((sum + readBlock(last)) * factor) % PRIME;
-  }
-  sum += readBlock(createCipheriv('aes-128-ecb', k, null).setAutoPadding(false).update(nonce));
-  const tag = Buffer.alloc(BLOCK_BYTES);
-  tag.writeBigUInt64LE(BigInt.asUintN(64, sum));
-  tag.writeBigUInt64LE(BigInt.asUintN(64, sum >> 64n), 8);
-  return tag;
+  const mask = createCipheriv('aes-128-ecb', k, null).setAutoPadding(false).update(nonce);
+  return Buffer.from(poly1305(data, Buffer.concat([r, mask])));
 }
