@@ -207,6 +207,7 @@ describe('clearStack', () => {
     [
       'uninstall',
       [
+        'drill-round/',
         'reusable-payloads/',
         'installing/',
         'compose-outputs/',
@@ -224,6 +225,7 @@ describe('clearStack', () => {
     [
       'purge',
       [
+        'drill-round/',
         'dump-proofs/',
         'reusable-payloads/',
         'installing/',

@@ -77,11 +77,11 @@ describe('`backups verify` with several IDs', () => {
     expect((await run('verify', intact)).code).toBe(0);
   });
 
-  it('verifies nothing if one argument is not an ID', async () => {
+  it('verifies nothing if one argument names no archive', async () => {
     const { sim, backUp, run } = await setUp();
     const id = await backUp('one', 'a');
     const reads = vi.spyOn(sim.deps.archives!.store, 'verify');
-    expect(await run('verify', id, 'latest')).toMatchObject({ code: 3, err: expect.stringContaining('latest') });
+    expect(await run('verify', id, 'newest')).toMatchObject({ code: 3, err: expect.stringContaining('newest') });
     expect(reads).not.toHaveBeenCalled();
   });
 });
