@@ -41,7 +41,7 @@ export function readStackFile(checkout: Checkout, stack: LoadedStack): StackFile
 export function readEditableText(checkout: Checkout, path: string): string | null {
   const text = checkout.exists(path) ? checkout.read(path) : null;
   if (text !== null && typeof text !== 'string')
-    throw new Fault('EDIT_REFUSED', `cannot read ${path}: ${text.refused}`);
+    throw new Fault('EDIT_REFUSED', `cannot read ${path} (${text.refused}); make it a readable file of at most 1 MiB`);
   if (checkout.links.includes(path)) throw new Fault('EDIT_REFUSED', `cannot edit ${path}: it is a symbolic link`);
   return text;
 }
