@@ -1,5 +1,5 @@
-// Backs up a PostgreSQL and upgrades it from 15 to 18, against the same work by hand. A run at an eighth of the size shows
-// whether the memory of Windlass grows with the database.
+// Backs up a PostgreSQL and upgrades it from 15 to 18, against the same work by hand. A run at an eighth of the size
+// shows whether the memory of Windlass grows with the database.
 import { execFile, execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -52,7 +52,7 @@ class Database {
     this.#rows = Math.round(mib * ROWS_PER_MIB);
     const table = `CREATE TABLE orders AS SELECT id, md5(id::text) AS customer, repeat(md5((-id)::text), 7) AS note,
       now() AS at FROM generate_series(1, ${this.#rows}) id`;
-    // Without the last two, the first dump would pay for writing the pages again.
+    // Without VACUUM and CHECKPOINT, the first dump would pay for writing the table's pages again.
     for (const sql of [table, 'ALTER TABLE orders ADD PRIMARY KEY (id)', 'VACUUM ANALYZE', 'CHECKPOINT'])
       query(this.#server, sql);
     return Number(query(this.#server, "SELECT pg_database_size('postgres') >> 20"));

@@ -106,7 +106,7 @@ function measureOurs(stack: LibraryFleet, library: Library) {
   };
 }
 
-/** Both benchmarks have the same files, so a run of both measures plain restic once. */
+/** The local and the remote benchmark have the same files, so a run of both measures plain restic once. */
 let measuredRestic: Costs | undefined;
 
 async function compareWithRestic(prefix: string, host?: Host): Promise<readonly (Row | TransferRow)[]> {

@@ -1,4 +1,5 @@
-// A deployed stack with a library of files under `backup.restic`, here or on a test host, for the benchmarks of large data.
+// A deployed stack with a library of files under `backup.restic`, here or on a test host, for the benchmarks of large
+// data.
 import { execFileSync } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -13,7 +13,7 @@ import { getEnvironment, getProgram, runWindlass } from './program.ts';
 import { compareTimes, measureMs, median, type Row } from './rig.ts';
 import { buildFillScript, IMAGE, readSizeMib } from './volume-data.ts';
 
-/** How far the backup has got when the remedy arrives, as shares of its duration. They fall into its different stages. */
+/** When the heal or rollback starts, as shares of the backup's duration, so that each stage of the backup is hit. */
 const ARRIVALS = [0.1, 0.25, 0.4, 0.55, 0.7];
 const BUDGET = 1.5;
 const TIMEOUT_MS = 120_000;

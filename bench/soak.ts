@@ -19,7 +19,10 @@ const STACK = `wlt-soak-${process.pid}`;
 const SAMPLES = 10;
 const WAIT_MS = 300_000;
 const SETTINGS = `${HEAD}kind: Controller\nreconcile: { settle: 0s, interval: 10s }\nimages: { removePulled: true }\n`;
-/** It is preloaded into the controller. Finalizers run between the collections, and release more. */
+/**
+ * A script that is preloaded into the controller to report its memory. It collects garbage twice, because finalizers
+ * run in between and release more.
+ */
 const PROBE = `process.on('message', () => {
   const rss = process.memoryUsage.rss();
   gc();
@@ -79,7 +82,7 @@ export async function benchSoak(commits: number): Promise<readonly SoakRow[]> {
       process.stderr.write(`bench: soak ${JSON.stringify(sample)}\n`);
       rows.push({ bench: 'soak', sample, note: '' });
     }
-    // The rollback proves something only after the collector has seen the last deploy.
+    // The rollback shows that its image was kept only if the cleanup of old images has run since the last deploy.
     await log.waitFor(/removed the old image/, log.lines.length, 30_000).catch(() => {});
     await registry.stop();
     execFileSync(process.execPath, [program, 'rollback', STACK, '--yes'], { ...options, stdio: ['ignore', 2, 2] });
@@ -118,7 +121,9 @@ function followLog({ stdout, stderr }: ChildProcess) {
   return { lines, waitFor };
 }
 
-/** Uploads images that share BusyBox and have one layer of their own. It bypasses the engine, which must not have them. */
+/**
+ * Uploads images that share BusyBox and have one layer of their own. It bypasses the engine, which must not have them.
+ */
 async function createPublisher(url: string): Promise<(version: number) => Promise<void>> {
   const send = async (target: string, init: RequestInit): Promise<Headers> => {
     const response = await fetch(target, init);

@@ -92,7 +92,10 @@ async function runScheduledJob(): Promise<void> {
   await waitFor('the new schedule', async () => (await windlass('get', 'pin-jobs')).includes('30 2 * * *'));
 }
 
-/** Lets a controller deploy a stack, run a job, a restore and an upgrade, and announce another request. Then records its API. */
+/**
+ * Lets a controller deploy a stack, run a job, a restore and an upgrade, and announce another request. Then records its
+ * API.
+ */
 async function recordController(archives: Archives): Promise<void> {
   const request = (...args: string[]): Promise<string> =>
     exec(FLEET, program, ['request', ...args, '--reason', 'test', '--yes']);

@@ -82,7 +82,7 @@ async function main(): Promise<number> {
       drains = command.drains ?? false;
       stopNotice = command.stopNotice;
       isController = command.path[0] === 'run';
-      // The unit reloads with this signal. It never forces the shutdown, however often it comes.
+      // The systemd unit sends SIGHUP to reload. Unlike a repeated Ctrl+C, a repeated SIGHUP never forces the exit.
       if (isController) process.on('SIGHUP', () => stop.abort(new Fault('CANCELLED', 'stopped')));
       // The commands that drain are those that change containers.
       checksPaths = drains || command.path[0] === 'doctor';

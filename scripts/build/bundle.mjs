@@ -1,4 +1,5 @@
-// `node scripts/build/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs, for the tests that start the CLI.
+// `node scripts/build/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs, for the tests that start the
+// CLI.
 // Further arguments name other entry points to bundle instead.
 import { symlinkSync } from 'node:fs';
 import path from 'node:path';
@@ -10,8 +11,8 @@ const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/operation
 
 await main(async () => {
   const folder = path.resolve(process.argv[2]);
-  // The CLI finds package.json, apps/, schemas/, deploy/ and the dashboard in dist/ relative to itself. Packages that are not
-  // bundled need node_modules.
+  // The CLI finds package.json, apps/, schemas/, deploy/ and the dashboard in dist/ relative to itself. Packages that
+  // are not bundled need node_modules.
   for (const name of ['package.json', 'apps', 'schemas', 'deploy', 'dist', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
   const entries = process.argv.slice(3);

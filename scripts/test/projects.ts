@@ -24,7 +24,10 @@ const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'bac
   (name) => `test/e2e/${name}.test.ts`,
 );
 
-/** The longest files of the other suites. Only the release suite runs them, so that CI takes under an hour on a slow machine. */
+/**
+ * The longest files of the other suites. Only the release suite runs them, so that CI takes under an hour on a slow
+ * machine.
+ */
 const LONGEST: readonly string[] = [
   'e2e/adopt',
   'e2e/keycloak',

@@ -1,5 +1,5 @@
-// Opens one archive store together with the restic repositories inside it. The main store and the replicas have the same
-// layout, because a replica may take the main store's place on a new host.
+// Opens one archive store together with the restic repositories inside it. The main store and the replicas have the
+// same layout, because a replica may take the main store's place on a new host.
 
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';

@@ -39,7 +39,8 @@ export async function openApp(
       { detached, user },
     );
   const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
-  // Any command of root leaves a state directory behind. Without root's settings, `doctor` may still check a new installation.
+  // Any command that root runs leaves a state directory behind, so that alone proves no installation. Unless root has
+  // settings too, `doctor` may still check a new installation of this user.
   const mayBeOwn = isBootstrap || (checksPaths && warning === undefined);
   const needsSudo = rootsFolder !== undefined && source === null && !mayBeOwn;
   if (needsSudo && (needs !== 'state' || !existsSync(join(configured.stateDir, 'windlass.db'))))

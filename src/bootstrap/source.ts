@@ -40,7 +40,7 @@ export function openConfiguredSource(
     ...readNetworkEnvironment(),
     ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
   };
-  // What identifies the servers is shared with the source. Its credential is not.
+  // Submodules use the source's known hosts and CA file by default, but not its credential.
   const { knownHostsFile = join(stateDir, 'git', 'known_hosts'), caFile } = options.access ?? {};
   const prefixes = (options.submodules ?? []).map((entry) => ({ knownHostsFile, ...(caFile && { caFile }), ...entry }));
   const submodules = new SubmoduleStore({

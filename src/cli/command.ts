@@ -144,7 +144,7 @@ export interface Command {
   readonly outputs?: readonly string[];
   /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
   readonly drains?: boolean;
-  /** What a command that drains does at the first signal, if it has no steps that a second run would continue. */
+  /** With `drains`, the message at the first signal. It replaces the advice to run the command again to continue. */
   readonly stopNotice?: string;
   /** Set for commands that work with `--server`, through `openServices`. All others refuse it. */
   readonly remote?: boolean;

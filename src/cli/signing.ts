@@ -27,7 +27,10 @@ const SIGNING_HELP = `
            git config user.signingkey FINGERPRINT
   help     only signed statements count; use a key that the policy lists for you`;
 
-/** Throws a UsageError that shows the required git configuration if there is no key, and SIGNING_FAILED for a locked one. */
+/**
+ * Throws a UsageError that shows the required git configuration if there is no key, and SIGNING_FAILED for a locked
+ * one.
+ */
 export async function requireSigner(
   service: CloneService,
   authority: Pick<CloneAuthority, 'signers'>,

@@ -6,13 +6,15 @@ import { listActivities } from '../state/activities.ts';
 import { toActivityId } from '../state/records/activity.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
-/** Returns when to try again for a stack's lease. A backup holds it only for a moment. */
+/**
+ * Returns the delay before the next try for a stack's lease. It is short during a backup, which frees the lease soon.
+ */
 export const getLeaseRetryMs = (deps: Dependencies, stack: string): number =>
   listActivities(deps, stack).some(({ id }) => id === toActivityId(stack, 'backup')) ? ACTIVITY_POLL_MS : RETRY_MS;
 
 export class ActivityWatch {
   readonly #scope: ControllerScope;
-  /** By stack, the mark that its last reconcile has acted on. */
+  /** By stack, the result of `mark` that its last reconcile saw. */
   readonly #marks = new Map<string, string>();
 
   constructor(scope: ControllerScope) {

@@ -1,4 +1,5 @@
-// Measures the disks for notifications and metrics. The results stay in memory, because the state's disk may be the full one.
+// Measures the disks for notifications and metrics. The results stay in memory, because the state's disk may be the
+// full one.
 import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { describeSpace, judgeDisk } from '../core/disk-space.ts';
 import { type DiskReading, describeDiskUse } from '../operations/nodes/disk-readings.ts';
@@ -31,7 +32,7 @@ export class DiskWatch {
     const { clock } = this.#scope.deps;
     await Promise.all(
       this.#disks.map(async (disk) => {
-        // Adding a listener to a signal searches all that it has, so the disks do not share one.
+        // Each disk gets its own signal, because adding a listener to a signal searches all of its existing listeners.
         const stop = AbortSignal.any([this.#scope.stop]);
         while (!stop.aborted) await clock.sleep(await this.#measure(disk, stop), stop).catch(() => {});
       }),

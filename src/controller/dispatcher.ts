@@ -77,7 +77,8 @@ export class Dispatcher {
     if (queue.isBusy(name)) return evaluation.kind === 'evaluated' && this.#parts.deploys.isOutdated(evaluation.stack);
     if (evaluation.kind === 'evaluated') {
       const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
-      // Only a reconcile evaluates the restored revision, which may have drifted, and ends a hold.
+      // A stack that a restore holds is always queued, because only a reconcile checks the restored revision for drift,
+      // and ends the hold once a commit allows that.
       const declared = revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack;
       const hold = declared === evaluation.stack ? facts.hold : revision.findHold(declared, restoring);
       if ((hold && isRestoredHold(hold)) || findBoundHold(deps, name) || (facts.needsWork && !facts.hold)) return true;

@@ -59,7 +59,7 @@ export class PartialHealer {
     return this.#apply(name, heals, trigger);
   }
 
-  /** Starts the services that a deploy has stopped. They are no drift, so only a hold prevents it. */
+  /** Starts the services that an unfinished deploy has stopped. They are not drift, so only a hold prevents this. */
   async abandonStops(name: string, blocked: Parameters<typeof abandonStops>[2], index: ObservedIndex): Promise<void> {
     const { ctx, deps, revision, reporter, abort } = this.#scope;
     if (!deps.store.attempt(name)?.stopped) return;

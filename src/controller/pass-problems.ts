@@ -93,7 +93,7 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
-  // A deploy that was held for an upgrade is made good by that upgrade.
+  // A deploy that failed because it needed a database upgrade no longer counts once that upgrade has succeeded.
   const isUpgraded = (sinceMs: number): boolean =>
     listLiveRuns(deps.store, { stack, outcome: 'succeeded', limit: 10 }).some(
       (later) => later.operation === 'upgrade' && later.startedAtMs > sinceMs,

@@ -83,7 +83,9 @@ export class Pruner {
     return true;
   }
 
-  /** Such a successor needs no attention. */
+  /**
+   * A successor that only waits for its deploy window needs no attention, so its predecessor is kept without a warning.
+   */
   #waitsForWindow(stack: string): boolean {
     return this.#scope.deps.store.conditions(stack).some(({ reason }) => reason === 'OutsideWindow');
   }

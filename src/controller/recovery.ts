@@ -175,7 +175,10 @@ export class Recovery {
     });
   }
 
-  /** Makes up for a crash or a failure after a restore. No stack waits for this. */
+  /**
+   * Archives the data that a restore has replaced, if a crash or a failure kept the restore from completing its safety
+   * archive. No stack waits for this.
+   */
   async #completeSafetyArchives(): Promise<void> {
     const { ctx, reporter, stop, owns } = this.#scope;
     try {

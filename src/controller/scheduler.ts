@@ -67,7 +67,10 @@ export class Scheduler {
     }
   }
 
-  /** No reconcile follows a commit that changes only backup settings, or a change of mounts that a resync finds. */
+  /**
+   * Calls `recordNeeds` for all stacks after each commit and at intervals. A reconcile would not be enough: none
+   * follows a commit that changes only backup settings, or a change of mounts that a resync finds.
+   */
   #recordAllNeeds(): void {
     const { deps, revision, node } = this.node.scope;
     const { snapshot } = revision;

@@ -70,7 +70,7 @@ export class SinglePass {
     await this.#runOnNodes(({ node }) => node.collectGarbage());
   }
 
-  /** No other pass can start meanwhile, so this one goes on healing and deploying fixes. */
+  /** Waits for the running jobs. No other pass can start meanwhile, so this one goes on healing and deploying fixes. */
   async #waitForJobs(): Promise<void> {
     const { nodes, source, schedulers } = this.#parts;
     const follow = async (): Promise<void> => {

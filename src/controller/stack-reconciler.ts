@@ -68,7 +68,7 @@ interface Reconcile {
   readonly snapshot: FleetSnapshot;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
-  /** What was in the stack's way before the observation. */
+  /** The stack's `ActivityWatch.mark` before the observation. If it changes, the observation is stale. */
   readonly activities: string;
   /** When the stack's rollback was asked for, as known before the evaluation. */
   readonly rollbackAskedAtMs: number | undefined;
@@ -144,7 +144,8 @@ export class StackReconciler {
     const index = await monitor.observeStack(name);
     if (!index) return DONE;
     try {
-      // If the hold ended elsewhere, a reconcile of the commit before could deploy what the hold kept out.
+      // Only the stack's reconcile ends a hold that a commit has released. If other code did, a reconcile that is still
+      // at the commit before could deploy what the hold kept out.
       await endBoundHold(ctx, name, snapshot);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
@@ -383,14 +384,20 @@ export class StackReconciler {
     return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
   }
 
-  /** Another process has stored the attempt of its deploy, but has changed nothing yet. */
+  /**
+   * Heals drift while an update is rehearsed. Another process may have stored the attempt of that deploy, but it has
+   * changed nothing yet.
+   */
   async #healBesideRehearsal({ name, trigger }: Reconcile, index: ObservedIndex): Promise<void> {
     const { deps, ctx } = this.#scope;
     const applied = isHalfDeployed(deps, name) ? null : await ctx.revisions.evaluateApplied(name, index);
     if (applied?.diff.situation === 'drift') await this.#partialHealer.healAround(applied, [], trigger);
   }
 
-  /** A stack that has only lost a container needs no fix, so its deploy overtakes other work only if no heal helps. */
+  /**
+   * Whether a heal could repair the deployed version. If so, as when the stack has only lost a container, a waiting
+   * deploy is no urgent fix, and does not overtake the stack's backup or jobs.
+   */
   async #mayHealFirst({ name, index, attempt, rolledBackFrom }: EvaluatedStack): Promise<boolean> {
     const { deps, ctx } = this.#scope;
     const drifted = attempt || rolledBackFrom ? null : await ctx.revisions.evaluateAppliedDrift(name, index);

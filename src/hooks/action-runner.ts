@@ -120,7 +120,10 @@ export class ActionRunner {
     }
   }
 
-  /** This uses neither the job's timeout nor one of its attempts. Returns an outcome if the job must not run any more. */
+  /**
+   * Starts the services that a job depends on, which uses neither the job's timeout nor one of its attempts. Returns an
+   * outcome if the job must not run any more.
+   */
   async #startDependencies(action: ActionOf<'job'>, log: ActionLog): Promise<ActionOutcome | null> {
     const { state, signal, deps } = this.#session;
     if (!state.services || !deps.startDependencies) return null;

@@ -24,7 +24,7 @@ export interface HookAdapters {
   /** Pulls a job's missing image. Defaults to the engine's own pull. */
   pull?(image: string, signal: AbortSignal): Promise<void>;
   http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
-  /** Drains and stops containers. Those that retire are removed, and so are most that have run a drain command. */
+  /** Drains and stops containers. With `retire` they are removed too, and so are most that have run a drain command. */
   stop(containers: readonly ObservedContainer[], reason: 'make-way' | 'retire', signal: AbortSignal): Promise<unknown>;
 }
 

@@ -102,7 +102,10 @@ export interface ArchiveStore {
    * If a manifest is unreadable, its blobs are unknown, so this throws ARCHIVE_DAMAGED and removes nothing.
    */
   collect(pins?: Iterable<string>): Promise<CollectedBlobs>;
-  /** Reads and checks every blob, and by default a sample of each large snapshot. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED only for the manifest itself. */
+  /**
+   * Reads and checks every blob, and by default a sample of each large snapshot. Throws ARCHIVE_MISSING or
+   * ARCHIVE_DAMAGED only for the manifest itself.
+   */
   verify(id: string, signal?: AbortSignal, depth?: VerificationDepth): Promise<ArchiveIntegrity>;
   /** Returns the free space, or null if it is unknown. */
   freeBytes(): Promise<number | null>;

@@ -1,4 +1,5 @@
-// The restic repositories that hold large or frequently archived data: those inside a store, and that of `archives.restic`.
+// The restic repositories that hold large or frequently archived data: those inside a store, and that of
+// `archives.restic`.
 import type { BlobRef } from '../core/archive/manifest.ts';
 import type { NodePayload, PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
 import type { TarEntry } from '../core/archive/tar-listing.ts';
@@ -36,13 +37,14 @@ export interface SnapshotCheck {
 }
 
 /**
- * How much of a large restic snapshot is read: nothing, a part that changes with each call, or everything. Blobs and small
- * snapshots are always read in full.
+ * How much of a large restic snapshot is read: nothing, a part that changes with each call, or everything. Blobs and
+ * small snapshots are always read in full.
  */
 export type VerificationDepth = 'quick' | 'sample' | 'full';
 
 /**
- * Reads the snapshots in the repositories inside a store. A `path` is relative to the volume or folder, whose root is ''.
+ * Reads the snapshots in the repositories inside a store. A `path` is relative to the volume or folder, whose root is
+ * ''.
  * The methods throw ARCHIVE_MISSING or ARCHIVE_DAMAGED.
  */
 export interface TreeReader {
@@ -63,7 +65,9 @@ export type SnapshotSource = Pick<TreeReader, 'withTree'> & Partial<Pick<TreeRea
 export interface NodeRepositories extends Pick<BlobRepository, 'read'> {
   /** Several backups may write at once. Throws like `BlobRepository.open`. */
   open(stack: string, signal: AbortSignal): Promise<BlobWriter>;
-  /** Sends only the data that this store lacks. With `repair`, it reads the copies back and replaces what is damaged. */
+  /**
+   * Sends only the data that this store lacks. With `repair`, it reads the copies back and replaces what is damaged.
+   */
   copyFrom(
     payloads: readonly NodePayload[],
     options: {
@@ -85,8 +89,8 @@ export interface BlobWriter {
     options: { readonly stack: string; readonly signal: AbortSignal },
   ): Promise<RepositoryPutResult>;
   /**
-   * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`. Absent
-   * if `archives.restic` is on a server, which only restic itself can reach.
+   * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`.
+   * Absent if `archives.restic` is on a server, which only restic itself can reach.
    */
   readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
   /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */

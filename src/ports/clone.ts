@@ -121,8 +121,8 @@ export interface Clone {
   statements(commit: string): Promise<readonly CloneObject[]>;
   object(oid: string): Promise<CloneObject | null>;
   /**
-   * Describes the key of later signatures. If git's key is not a wanted one, the operator's first SSH key that is wanted
-   * takes its place, for this clone and its views.
+   * Describes the key of later signatures. If git's key is not a wanted one, the operator's first SSH key that is
+   * wanted takes its place, for this clone and its views.
    */
   signing(wanted?: WantedKeys): Promise<SigningConfig>;
   /** Whether a branch with this name can be created. */

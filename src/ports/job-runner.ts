@@ -11,7 +11,10 @@ export interface Terminal {
   readonly stdin: Readable;
   readonly stdout: Writable;
   readonly stderr: Writable;
-  /** Set if the command gets a pseudo-terminal. It takes over the person's, and reports its size now and on each change. */
+  /**
+   * Set if the command gets a pseudo-terminal. The function takes over the user's terminal, and reports its size at
+   * once and on each change.
+   */
   readonly openTty?: (onSize: (columns: number, rows: number) => void) => void;
 }
 

@@ -220,8 +220,8 @@ export interface Payloads extends DataMover {
     options: WritePayloadOptions,
   ): Promise<PayloadWritten>;
   /**
-   * Does the same with a restic snapshot, and may also throw ARCHIVE_DAMAGED. If restic cannot run on the node, it throws
-   * PAYLOAD_NO_WAY with `needsRestic` as data.
+   * Does the same with a restic snapshot, and may also throw ARCHIVE_DAMAGED. If restic cannot run on the node, it
+   * throws PAYLOAD_NO_WAY with `needsRestic` as data.
    */
   writeTree?(tree: StoredTree, target: PayloadTarget, options: WritePayloadOptions): Promise<PayloadWritten>;
   /** Throws PAYLOAD_EXISTS if the name is taken. */

@@ -56,8 +56,9 @@ export interface Source {
   descends(descendant: string, ancestor: string): Promise<boolean>;
   list(commit: string): Promise<Listing>;
   /**
-   * Lists a pinned commit, whose files `blob` then reads, and fetches it if necessary. After `waitMs` it throws while the fetch
-   * goes on. A failure is tried again after the next `fetch`. Returns null if the source has no access to submodules.
+   * Lists a pinned commit, whose files `blob` then reads, and fetches it if necessary. After `waitMs` it throws while
+   * the fetch goes on. A failure is tried again after the next `fetch`. Returns null if the source has no access to
+   * submodules.
    */
   submodule?(pin: SubmodulePin, waitMs?: number): Promise<Listing | null>;
   /** Throws GIT_TOO_LARGE above `maxBytes`. */

@@ -74,7 +74,9 @@ export interface Store {
     readonly stack?: string;
     readonly limit?: number;
     readonly outcome?: RunRecord['outcome'];
-    /** Includes the runs of `job` and `exec`, which say nothing about the stack itself. It has no effect with `outcome`. */
+    /**
+     * Includes the runs of `job` and `exec`, which say nothing about the stack itself. It has no effect with `outcome`.
+     */
     readonly withJobs?: boolean;
   }): readonly RunRecord[];
 

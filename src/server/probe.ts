@@ -7,7 +7,7 @@ import type { SecretPorts } from './secret-reader.ts';
 import type { ServerSettings } from './settings.ts';
 import { createTlsServer } from './tls.ts';
 
-/** `held` is the address that the running controller frees when it restarts. Throws LISTEN_FAILED. */
+/** `held` is the running controller's address, which may be in use because a restart frees it. Throws LISTEN_FAILED. */
 export async function probeServer(
   { listen: address, tls }: Pick<ServerSettings, 'listen' | 'tls'>,
   held: ListenAddress | null,

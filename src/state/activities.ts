@@ -30,7 +30,7 @@ export const listLiveActivities = (deps: LeaseDependencies, stack: string): read
     ({ id }) => deps.state.heldLeases.has(id) || findLease(deps.store, id)?.owner !== deps.settings.owner,
   );
 
-/** Also leaves out the activities that the caller is a part of, because work is never in its own way. */
+/** Like `listLiveActivities`, but without those that the caller is a part of, because work must not block itself. */
 export const listOtherActivities = (deps: LeaseDependencies, stack: string): readonly ActivityRecord[] =>
   listLiveActivities(deps, stack).filter(({ id }) => !listCurrentLeases().some(({ stacks }) => stacks?.includes(id)));
 

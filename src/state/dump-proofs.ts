@@ -18,7 +18,7 @@ export const readDumpProofs = (state: State, database: StackDatabase): DumpProof
 export const listDumpProofs = (state: State, stack: string): ReadonlyMap<string, DumpProofs> =>
   new Map([...state.stack.dumpProofs.entries(`${stack}/`)].map(([id, proofs]) => [id.slice(stack.length + 1), proofs]));
 
-/** Data alone can fail a replay, so after a failure no earlier replay of the same schema counts. */
+/** Whether a replay has failed. Rows alone can cause that, so earlier replays of the same schema then prove nothing. */
 export const hasFailed = ({ failedDump }: DumpProofs): boolean => failedDump !== undefined;
 
 const isSameKind = (a: ReplayedDump, b: ReplayedDump): boolean => a.schema === b.schema && a.image === b.image;
@@ -26,7 +26,7 @@ const isSameKind = (a: ReplayedDump, b: ReplayedDump): boolean => a.schema === b
 export const isProven = (proofs: DumpProofs, dump: ReplayedDump): boolean =>
   !hasFailed(proofs) && proofs.replayed.some((other) => isSameKind(other, dump));
 
-/** A replay ends the problem that was about this schema, or about this very dump. */
+/** Records a successful replay of a dump. It clears a problem that was about the same schema or the same dump. */
 export function recordReplay(state: State, database: StackDatabase, dump: ReplayedDump): void {
   const proofs = readDumpProofs(state, database);
   const { problem, untried } = proofs;
@@ -47,7 +47,7 @@ interface FailedReplay {
   readonly isOfLastBackup?: boolean;
 }
 
-/** A database that is already backed up as files keeps that problem. */
+/** Records a failed replay. If the database is already backed up as files, that remains its reported problem. */
 export function recordFailedReplay(state: State, database: StackDatabase, failure: FailedReplay): void {
   const { dump, reason, atMs, isOfLastBackup } = failure;
   const proofs = readDumpProofs(state, database);

@@ -9,7 +9,10 @@ export interface LeaseSharing {
   readonly outermost?: boolean;
   /** Like `outermost`, and no later operation can join this lease either. */
   readonly exclusive?: boolean;
-  /** Set by a caller that asks the table of blockers. Any other is refused while a backup or rehearsal is in the way. */
+  /**
+   * Set by a caller that checks itself which work blocks it. Without this, the lease is refused while a backup or
+   * rehearsal needs the stack unchanged.
+   */
   readonly isBesideActivities?: boolean;
 }
 
@@ -18,7 +21,9 @@ export interface HeldLeases {
   release(): void;
 }
 
-/** Whether a process that may still be running works on the stack: it holds the lease, or has an activity in the way. */
+/**
+ * Whether a process that may still be running works on the stack: it holds the lease, or has an activity in the way.
+ */
 export const isLocked = (deps: LeaseDependencies, stack: string): boolean =>
   isLeaseHeld(deps, stack) || listActivities(deps, stack).some(({ isInTheWay }) => isInTheWay);
 

@@ -50,7 +50,7 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^(?:engine|swarm|health|image)\b.*/, 'after a change in Docker'],
 ];
 
-/** A run may have several triggers. The first in the table explains it best. */
+/** Says what started a run. Of several triggers, the one that comes first in `TRIGGERS` explains it best. */
 export function formatTrigger(trigger: string): string {
   for (const [pattern, label] of TRIGGERS) {
     const match = trigger.split(', ').find((part) => pattern.test(part));

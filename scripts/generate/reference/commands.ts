@@ -29,7 +29,7 @@ const listFlags = (flags: Readonly<Record<string, Flag>> = {}): Row[] =>
 
 const listSentences = ({ details }: Command): Row[] => details?.split(/(?<=\.)\s+/).map((sentence) => [sentence]) ?? [];
 
-/** The flags that all commands of a family take, and the sentences that they repeat, stand once. */
+/** Groups of related commands. The page prints the flags and sentences that a group shares only once. */
 const FAMILIES = [
   {
     title: 'Creating a request',

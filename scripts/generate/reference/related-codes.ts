@@ -1,6 +1,7 @@
-// Lists the codes that share a row of the error reference, because their explanations differ only in what their names say.
+// Lists the codes that share a row of the error reference, because their explanations differ only in what their names
+// say.
 
-/** By the codes, separated by spaces: their common explanation. */
+/** Maps a list of codes, separated by spaces, to their common explanation. */
 export type RelatedCodes = Readonly<Record<string, string>>;
 
 export const RELATED_REASONS: RelatedCodes = {

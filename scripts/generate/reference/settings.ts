@@ -9,7 +9,7 @@ import { findSharedRows, hasRow, type Row } from './shared-rows.ts';
 
 const REQUEST_KINDS: readonly Kind[] = ['Restore', 'Recover', 'Clone', 'Move', 'Purge', 'Upgrade'];
 
-/** The page describes these once for all schedules. */
+/** The keys inside a schedule get no rows, because the page describes them once for all schedules. */
 const SCHEDULE_KEYS = /(^|\.)schedule\.(cron|timezone)$/;
 
 export function renderSettings(): string[] {
@@ -74,7 +74,7 @@ function renderKind(kind: Kind): string {
   return renderRows(rows);
 }
 
-/** Only names the keys whose rows stand elsewhere. A parent stands for its children. */
+/** Renders the rows that are not in `elsewhere`, and then lists the keys of the rest, without their nested keys. */
 function renderOwnRows(rows: readonly Row[], elsewhere: readonly Row[], introduction: string): string {
   const paths = rows.filter((row) => hasRow(elsewhere, row)).map(([path]) => path);
   const parents = paths.filter((path) => !isBelow(path, paths));

@@ -29,7 +29,7 @@ export async function openStackBackup(
   try {
     return await openBackup(ctx, input, options);
   } catch (error) {
-    // A stack that has left git can still be opened, so its name is doubted only if it has no archive either.
+    // A stack that has left git can still be opened, so it is reported as unknown only if it has no archive either.
     const lacksArchive = error instanceof Fault && error.code === 'ARCHIVE_MISSING';
     if (lacksArchive && (await new ArchiveCatalog(ctx.deps).list(input.stack)).length === 0)
       await requireStack(ctx, input.stack);

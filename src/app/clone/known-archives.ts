@@ -68,8 +68,8 @@ export function findLatestArchive(inventory: ControllerInventory | null, need: A
 }
 
 /**
- * Takes an ID, its start, a stack's name or `latest`. Returns null for a full ID that is not listed, if that proves
- * nothing or `allowsUnknown` is set.
+ * Finds an archive by its ID, the start of its ID, a stack's name or `latest`. A full ID that is not in the inventory
+ * gives null instead of an error if the archive may exist all the same, or if `allowsUnknown` is set.
  */
 export function findArchive(
   inventory: ControllerInventory | null,

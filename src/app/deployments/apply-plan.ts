@@ -55,7 +55,7 @@ export async function applyPlan(
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
   if (view.rejection) throw view.rejection;
-  // A stale plan must not stop the job of a newer commit.
+  // `acceptSnapshot` refuses a stale plan. It comes first, so that such a plan cannot stop the job of a newer commit.
   if (listRunningJobs(ctx.deps).length > 0) await acceptSnapshot(ctx, view);
   for (const planned of view.work) stopCorrectedJobs(ctx.deps, planned);
   const waiting = [

@@ -5,7 +5,10 @@ import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { findRemedy } from '../../operations/reconcile/remedies.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 
-/** Returns the work, in which each stack is observed again whose cancelled backup may have restarted services. */
+/**
+ * Returns `work`, with a new observation of each stack whose backup was cancelled, because a cancelled backup restarts
+ * the services that it had stopped.
+ */
 export function makeWayForRemedies(
   ctx: OperationContext,
   work: readonly EvaluatedStack[],

@@ -61,7 +61,10 @@ export interface PreparedRollback {
   readonly newest: FleetSnapshot;
 }
 
-/** It works from the last fetch. Throws if the newest commit is rejected, if there is no target, or if the target cannot be deployed. */
+/**
+ * Plans a rollback from the commits that were last fetched. Throws if the newest commit is rejected, if there is no
+ * target, or if the target cannot be deployed.
+ */
 export async function prepareRollback(ctx: OperationContext, { stack, to }: RollbackInput): Promise<PreparedRollback> {
   const { source } = ctx.deps;
   await requireStack(ctx, stack);

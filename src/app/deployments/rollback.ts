@@ -49,7 +49,8 @@ export async function rollBackStack(
   const view = await createPlan(ctx, [stack], { followsLocalTags: false, commit: newest.revision.commit });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
   const [evaluation] = view.evaluations.filter(({ name }) => name === stack);
-  // Something may have come in the way of the target since the preview. An error of git's version alone does not count.
+  // The target may have become undeployable since the preview. If it already runs (`isInPlace`), an error concerns only
+  // the version in git, and does not fail the rollback.
   if (evaluation?.kind === 'refused' && !plan.isInPlace) throw evaluation.fault;
   if (evaluation?.kind === 'invalid' && !plan.isInPlace) throw new InvalidStack(evaluation.diagnostics);
   return {

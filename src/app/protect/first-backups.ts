@@ -28,7 +28,7 @@ export interface FirstBackups {
   readonly skipped: readonly { readonly stack: string; readonly message: string }[];
 }
 
-/** With a `checkout`, its settings take the place of those in the accepted commit. It stops nothing. */
+/** Only plans the backups, and stops no service. The settings in `checkout` override those of the accepted commit. */
 export async function listFirstBackups(
   ctx: OperationContext,
   { checkout }: { readonly checkout?: Checkout | undefined },

@@ -15,7 +15,10 @@ export interface FleetProposal {
   readonly suggestions: ProtectReport['suggestions'];
 }
 
-/** `unscheduled` are the stacks that have archives and get no schedule of their own. Throws EDIT_REFUSED. */
+/**
+ * `unscheduled` are the stacks that have archives and get no schedule of their own. If there are any, the defaults are
+ * only suggested, because their retention could remove those archives. Throws EDIT_REFUSED.
+ */
 export function proposeFleetDefaults(
   checkout: Checkout,
   unscheduled: readonly string[],

@@ -61,7 +61,7 @@ export function decidePlaces(survey: FileSurvey): Proposal['decisions'] {
   return new Map(context.places.map((place) => [place, decidePlace(place, context)]));
 }
 
-/** Whether a backup has the place once the decision is committed. */
+/** Whether backups will include this volume or folder once the decision about it is committed. */
 export const isHeld = ({ verdict }: Place, decision: Decision | undefined): boolean =>
   decision?.change === 'include' ||
   verdict.reason === 'missing' ||
@@ -81,7 +81,7 @@ export function proposeSettings(survey: FileSurvey): Proposal {
   const unlisted = included.filter(({ verdict }) => verdict.reason === 'not-included');
   const hostPaths = unlisted.flatMap(({ type, source }) => (type === 'external-volume' ? [] : source));
   const volumes = unlisted.flatMap(({ type, location }) => (type === 'external-volume' ? location.name : []));
-  // `settings` lacks a drill that is switched off.
+  // `settings` omits a drill that is switched off, so the stack's declared settings are merged in too.
   const own = { ...(!declared.inheritsBackupSchedule && declared.backup), ...settings, ...document.backup };
   const inherited = own.schedule === undefined ? survey.backupDefaults : undefined;
   const savings = { settings: { ...inherited, ...own }, written: document.backup, held, hasRestic: survey.hasRestic };
@@ -138,7 +138,7 @@ function proposeParts(
   const edits: YamlEdit[] = [];
   const suggestions: string[] = [];
   for (const [glob, copies] of Map.groupBy(held, ({ location }) => formatSourceGlob(location))) {
-    // The copies of a stack share the setting, so all of them must agree on a part.
+    // The stacks of one settings file share `backup.exclude`, so a subfolder is excluded only if all of them agree.
     const [first = [], ...others] = copies.map((place) => (place.isSecret ? [] : listNewParts(place, context)));
     const parts = first.filter(({ path }) => others.every((list) => list.some((other) => other.path === path)));
     const isFirstBackup = copies.every(
@@ -155,7 +155,10 @@ function proposeParts(
   return { edits, suggestions };
 }
 
-/** Every copy must be able to make the dump, and to archive the storage that a replay fills. */
+/**
+ * Declares a database only if every stack that shares the settings file can dump it, and backs up the volume or folder
+ * into which a restore would load the dump.
+ */
 function proposeDatabases(surveys: readonly Survey[], held: readonly Place[]): readonly YamlEdit[] {
   const canDump = ({ servers, places }: Survey, service: string): boolean => {
     const folder = servers.find(({ database }) => database.service === service)?.folder;

@@ -60,7 +60,7 @@ export async function proposeProtection(
   const backend = requireArchiveTools(ctx.deps).archives;
   const { store } = backend;
   const archives = await store.list();
-  // The copies of a stack share its file, so none of them is decided without the others.
+  // The copies of a stack on several nodes share one settings file, so selecting one of them selects all.
   const groups = [
     ...Map.groupBy(names, (name) =>
       declared.has(name) ? locateStackFile(checkout, declared.get(name)!) : name,
@@ -165,7 +165,10 @@ function proposeDefaults(
   }
 }
 
-/** Each root is a mounted folder itself. A common parent would let a later commit have its other folders read. */
+/**
+ * Adds the mounted folders to `archives.hostRoots` one by one. Allowing a common parent instead would let a later
+ * commit back up, and so read, the other folders in that parent.
+ */
 async function allowRoots(
   { deps: { installation } }: OperationContext,
   roots: readonly string[],
@@ -177,7 +180,7 @@ async function allowRoots(
   const edits = extendList(['archives', 'hostRoots'], config?.archives?.hostRoots, outermost);
   const after = editYaml(path, text, edits);
   requireValid('Controller', path, after);
-  // The user confirms the new roots, which would be lost among the present ones.
+  // The reported edit lists only the new roots, so that the user sees what they are asked to confirm.
   return [{ path, before: text, after, edits: extendList(['archives', 'hostRoots'], [], outermost) }];
 }
 

@@ -1,4 +1,4 @@
-// Compares the places of all stacks, and marks those that belong to another stack.
+// Decides which stack backs up a volume or folder that several stacks mount, and marks it as foreign in the others.
 import { isWithin } from '../../core/paths.ts';
 import { assignOwners, type Claim } from '../../core/protect/assign-owners.ts';
 import { isDispensable, isPersonal } from '../../core/protect/classify.ts';
@@ -7,7 +7,7 @@ import { findPathWithin, isSameLocation } from '../../core/storage/location.ts';
 import { isExcludedPath } from '../../operations/restore/switch/excluded-paths.ts';
 import { decidePlaces, type FileSurvey, isHeld } from './propose-settings.ts';
 
-/** `bystanders` are the claims of the stacks whose settings stay as they are. */
+/** `bystanders` are the mounts of the stacks that this run does not change, but that may still own shared data. */
 export function sharePlaces(surveyed: readonly FileSurvey[], bystanders: readonly Claim[]): readonly FileSurvey[] {
   const files = poolKnowledge(surveyed);
   const claims = new Map<Place, Claim>();
@@ -23,7 +23,7 @@ export function sharePlaces(surveyed: readonly FileSurvey[], bystanders: readonl
           address: place.address,
           isWritable: place.isWritable,
           isGeneral: place.kind === 'system' || place.kind === 'others',
-          // An owner that already has archives of the place stays, and so does the stack that declares a volume.
+          // The stack that already backs the data up is preferred as its owner, and then one that declares the volume.
           preference:
             4 * Number(place.verdict.status === 'captured' || place.isListed) +
             2 * Number(place.type === 'volume') +
@@ -56,7 +56,9 @@ export function sharePlaces(surveyed: readonly FileSurvey[], bystanders: readonl
   });
 }
 
-/** If one stack shows that a place holds someone's own files, it is no library for the others either. */
+/**
+ * If one stack shows that a volume or folder holds personal files, no other stack may take it for replaceable media.
+ */
 function poolKnowledge(files: readonly FileSurvey[]): readonly FileSurvey[] {
   const personal = files
     .flatMap(({ stacks }) => stacks.flatMap(({ places }) => places))

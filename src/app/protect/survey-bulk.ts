@@ -13,7 +13,10 @@ const MAX_LISTED_ENTRIES = 1_000;
 const isUploadKind = (kind: DataKind | 'folders' | null): boolean =>
   kind === 'uploads' || kind === 'documents' || kind === 'media' || kind === 'downloads' || kind === 'folders';
 
-/** `root` is undefined if the files cannot be listed. A place that also holds a program or its settings is never bulk as a whole. */
+/**
+ * Returns the folders to propose for `backup.bulk`. A volume or folder that also holds a program or its settings is
+ * never proposed as a whole. `root` is undefined if the files cannot be listed.
+ */
 export async function surveyBulk(
   reader: FolderReader,
   root: string | undefined,

@@ -1,4 +1,5 @@
-// Looks into a folder that seems to be a library, and finds the subfolders that are something else, such as photos.
+// Looks into a folder that seems to be a library of replaceable media, such as films, and finds the subfolders that
+// hold something else, such as photos.
 import { join } from 'node:path';
 import { findNamedKind, holdsMedia, isDispensable } from '../../core/protect/classify.ts';
 import type { Part } from '../../core/protect/decide-place.ts';
@@ -36,7 +37,9 @@ export async function sampleFiles(paths: HostPaths, folder: string): Promise<rea
   return files;
 }
 
-/** `kind` is null for a general folder such as `media`, which may hold anything. Returns null if all of it is a library. */
+/**
+ * `kind` is null for a general folder such as `media`, which may hold anything. Returns null if all of it is a library.
+ */
 export async function surveyMixture(
   reader: FolderReader,
   root: string,

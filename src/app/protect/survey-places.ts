@@ -1,4 +1,5 @@
-// Looks at each volume and folder of a deployed stack: what it holds, how large it is, and whether a backup could read it.
+// Looks at each volume and folder of a deployed stack: what it holds, how large it is, and whether a backup could read
+// it.
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Verdict } from '../../core/archive/coverage.ts';
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
@@ -33,9 +34,9 @@ import { surveyBulk } from './survey-bulk.ts';
 import { type FolderReader, type Mixture, sampleFiles, surveyMixture } from './survey-contents.ts';
 
 const MEASURE_TIMEOUT_MS = 60_000;
-/** The size of what is left out decides little, and a library can take hours to measure. */
+/** The shorter limit for data that will be left out. Its size decides little, and measuring it can take hours. */
 const GLANCE_TIMEOUT_MS = 10_000;
-/** Volume plugins, and the FUSE file systems that are not local pools such as mergerfs. */
+/** Matches the volume drivers and FUSE file systems that store data remotely, unlike a local pool such as mergerfs. */
 const REMOTE_STORAGE = /nfs|cifs|sshfs|rclone|s3fs|gluster|davfs/;
 /** The file systems on which `quiesce: auto` trusts a scan. */
 const SHOWS_CHANGES = /^(?:ext[234]|xfs|btrfs|f2fs)$/;
@@ -84,7 +85,7 @@ export function locateData({ capture }: NextBackup, { source }: DataLocation, no
 function mayHoldData({ model }: SurveyInput, { type, source, mounts, verdict, capture }: DataLocation): boolean {
   if (mounts.length === 0 || verdict?.reason === 'encrypted') return false;
   const isWritable = mounts.some((mount) => mount.isWritable);
-  // Git has the rest of the project.
+  // A path in the project holds data only if a service can write to it. Otherwise git has its content.
   if (type === 'project-path') return isWritable && capture?.services.length !== 0;
   if (isWritable || verdict?.status !== 'uncovered') return true;
   // An archive would hold a secret's file unencrypted.
@@ -113,7 +114,7 @@ async function surveyPlace(
   const known: Place = {
     ...{ type, location, source, verdict, realPath: source, kind: guess, isExpendable: isDispensable(guess) },
     ...{ sizeBytes: null, needsRoot: true, obstacle: null, valuables: [], parts: [], bulk: [], showsChanges: true },
-    // Data whose Swarm node is not known can be the same as no other.
+    // Data whose Swarm node is not known gets an empty address, so that it matches no other stack's data.
     address: holder instanceof Fault ? { kind: 'path', node: node.name, path: '' } : address,
     isWritable: data.mounts.some(({ isWritable }) => isWritable),
     isOnlyManaged: isOnlyManaged(signs),
@@ -154,7 +155,7 @@ async function surveyPlace(
     const isGlance =
       isExcluded || (place.isExpendable && !known.isListed) || place.parts.some(({ sizeBytes }) => sizeBytes === null);
     const sizeBytes = await measure(onNode, read, isGlance ? GLANCE_TIMEOUT_MS : MEASURE_TIMEOUT_MS);
-    // A name alone is no reason to leave out something small, unless it lies where no backup may read it.
+    // Small data is not left out just because its name sounds replaceable, unless no backup may read it anyway.
     const isOffLimits = needsRoot && [source, realPath].some(isSystemFolder);
     const isExpendable =
       place.isExpendable && (kind === 'others' || isOffLimits || isLarge(sizeBytes) || holdsMedia(files));
@@ -171,7 +172,10 @@ async function surveyPlace(
   }
 }
 
-/** A backup of a store would grow with each copy of itself, and a restore would replace it, a key or the settings. */
+/**
+ * Returns a path of Windlass itself that overlaps one of the folders: its settings, a key or an archive store. A backup
+ * of a store would grow with each copy of itself, and a restore would overwrite any of the three.
+ */
 async function findOwnPath(
   { deps: { installation } }: OperationContext,
   folders: readonly string[],
@@ -241,7 +245,7 @@ async function sampleOwnFiles(
   return files.filter((path) => !inner.some((folder) => isWithin(join(source, path), folder)));
 }
 
-/** Returns null unless the place seems to be a library, and has more in it. */
+/** Returns null unless the folder looks like a media library or a share, and also holds other kinds of files. */
 async function findMixture(
   onNode: OnNode,
   { name, uses }: PlaceSigns,

@@ -15,7 +15,7 @@ import { findServer } from '../../operations/databases/find-server.ts';
 export interface Server {
   readonly database: DeclaredDatabase;
   readonly isDeclared: boolean;
-  /** What a dump takes the place of, or why there can be none. */
+  /** The data folder that is backed up as a dump instead of as files, or the reason why no dump can be made. */
   readonly folder: RebuiltFolder | string;
 }
 

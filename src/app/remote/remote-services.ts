@@ -46,8 +46,8 @@ export async function connectServices(
   const getList = async <Item>(path: readonly string[], limit: number, query: Query = {}): Promise<Item[]> =>
     (await get<Item[]>(path, { ...query, limit: Math.max(limit, 1) })).slice(0, limit);
   const listEvents = ({ stack, limit }: HistoryInput): Promise<StackEvent[]> => getList(['events'], limit, { stack });
-  // The ID of a local stack is a bare name, which also selects its copies. One that the controller has yet to fetch stays
-  // bare, because its node is unknown.
+  // The ID of a stack on the local node is a bare name, which as an address also selects its copies on other nodes. A
+  // stack that the controller has yet to fetch keeps the bare name, because its node is unknown.
   const toExactAddress = async (id: string): Promise<string> => {
     const matches = await get<string[]>(['cli', 'addresses', id], { alsoIn: 'git' }).catch(ignoreCodes('USAGE'));
     return matches?.[0] === id ? id : formatStackAddress(id);

@@ -5,10 +5,13 @@ import { OperationContext } from '../../operations/context.ts';
 import { planRequestOperation } from '../../operations/requests/request-operation.ts';
 import type { Call } from '../call.ts';
 
-/** Someone in trouble is waiting, so a check that takes longer is given up. */
+/** The time limit of the check. The person who waits for it may be in the middle of an outage. */
 const CHECK_MS = 60_000;
 
-/** Any other fault may pass by itself, or come from a credential that only the controller has. */
+/**
+ * The faults that the controller is certain to meet too. Any other may be temporary, or come from the lack of a
+ * credential that only the controller has.
+ */
 const LASTING_FAULTS: ReadonlySet<FaultCode> = new Set<FaultCode>([
   'USAGE',
   'NOT_FOUND',

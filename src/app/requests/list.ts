@@ -49,8 +49,8 @@ export interface RequestView {
 }
 
 /**
- * Evaluates the requests of the newest commit and adds those in the ledger and in open pull requests, sorted by ID. A query
- * by ID finds any signed request that is not merged yet.
+ * Evaluates the requests of the newest commit and adds those in the ledger and in open pull requests, sorted by ID. A
+ * query by ID finds any signed request that is not merged yet.
  */
 export async function listRequests(
   ctx: OperationContext,

@@ -48,7 +48,8 @@ export async function buildRecoverRequest(
   return [
     ...['windlass', 'request', 'recover'],
     ...['--stacks', waiting.map(address).join()],
-    // Of several archives of a stack the first counts, and that of a clone may be older than its original's.
+    // A recovery uses the first listed archive that has a stack. The stacks' own archives come first, because a clone
+    // may still depend on an older archive of its original.
     ...['--archive', [...new Set([...own, ...inherited])].join()],
     ...flags,
     ...(held.length > 0 ? ['--hold', held.map(address).join()] : []),

@@ -51,7 +51,9 @@ export async function triggerController(
   return { by: 'controller', stacks };
 }
 
-/** Has the controller fetch if its last fetch lacks the stack, which a push may just have added. Returns whether it did. */
+/**
+ * Has the controller fetch if its last fetch lacks the stack, which a push may just have added. Returns whether it did.
+ */
 export async function fetchIfUnknown(
   ctx: OperationContext,
   { stack }: StackInput,

@@ -79,7 +79,8 @@ export class SummaryCache {
     const leased = new Set(store.leases().map(({ name }) => name.split('/', 2).join('/')));
     const nowMs = clock.nowMs();
     const isFull = this.#ctx.deps.disks?.isStateFull();
-    // Work changes the summary while it holds a lease of the stack or one below it, and once more when it ends.
+    // A summary can change at any time while the stack or one of its jobs or backups has a lease, and once more when
+    // that lease ends.
     const isLeased = (name: string): boolean => state.heldLeases.has(name) || leased.has(leaseName(name));
     const listRecords = (name: string) => [
       conditions.get(name),

@@ -12,7 +12,7 @@ export interface FoundInstallation {
   readonly stateDir: string;
   /** Whether a commit has been accepted in the state directory. */
   readonly isUsed: boolean;
-  /** What the state remembers. */
+  /** The overlay that is recorded in the state directory. */
   readonly overlay: string | null;
   readonly kitPath: string | null;
   readonly kitRecipients: readonly string[];

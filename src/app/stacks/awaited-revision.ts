@@ -33,7 +33,10 @@ export class AwaitedRevision {
     return change === 'same' ? 'same' : change === 'changed' || change === 'broken' ? 'replaced' : 'unknown';
   }
 
-  /** `get` and `history` print the commit that is deployed, while a condition names the newest one, which may follow it. */
+  /**
+   * Whether the awaited commit is the stack's deployed one, as `get` and `history` print it. The conditions cannot
+   * tell, because they name the newest commit, which may be a later one.
+   */
   async isApplied(stack: string): Promise<boolean> {
     const ctx = this.#ctx;
     const applied = ctx.deps.store.applied(stack);

@@ -145,7 +145,10 @@ function describeFailure(
   };
 }
 
-/** A command that resolves nothing does not know the secret values, so it could not redact them. */
+/**
+ * Drops the fields that can reveal secrets. A command that resolves no stack does not know the secret values, so it
+ * could not redact them.
+ */
 function withoutExactValues(applied: Applied | null): Applied | null {
   const services =
     applied?.desired.services.map(({ exact: _exact, unlabelledHash: _hash, ...service }) => service) ?? [];

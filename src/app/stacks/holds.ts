@@ -62,7 +62,7 @@ export function liftHolds(
   assertUnblocked(ctx.deps, 'resume', { stack });
   abandonMove(ctx, stack);
   const rollback = readRollback(ctx.deps, stack);
-  // A rollback that a restore has replaced would come back with the end of the restore's hold.
+  // `readRollback` hides a rollback that a restore has replaced. Its record would count again once the hold is lifted.
   if (!rollback) state.stack.rollbacks.delete(stack);
   const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);

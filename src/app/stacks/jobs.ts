@@ -24,7 +24,10 @@ export interface JobLog extends JobInput {
   readonly text: string;
 }
 
-/** Throws JOB_FAILED unless the job succeeds. For the API, `isServed` admits only manual jobs, which outlast a shutdown. */
+/**
+ * Throws JOB_FAILED unless the job succeeds. The API sets `isServed`, which admits only manual jobs, and lets them keep
+ * running when the controller shuts down.
+ */
 export async function runJobByHand(
   ctx: OperationContext,
   { stack, job, isServed = false }: JobInput & { readonly isServed?: boolean },
@@ -50,7 +53,7 @@ export async function runJobByHand(
   });
 }
 
-/** It is no refusal, because the repair of that deploy may need this very work. */
+/** Only warns, because the operator may need this job or command to repair the unfinished deploy. */
 function warnIfHalfDeployed({ deps }: OperationContext, stack: string, note: Call['note']): void {
   if (deps.store.applied(stack) && isHalfDeployed(deps, stack))
     note(
@@ -67,7 +70,7 @@ export async function getJobLog(ctx: OperationContext, { stack, job }: JobInput)
   return { stack, job, text: text ?? '' };
 }
 
-/** No route may call this: a free command is root on the stack's node. */
+/** No API route may call this, because whoever can run any command in a service is root on the stack's node. */
 export async function execInService(ctx: OperationContext, input: ExecInput, call: Call): Promise<number> {
   await requireStack(ctx, input.stack);
   if (input.isNew) warnIfHalfDeployed(ctx, input.stack, call.note);

@@ -57,7 +57,9 @@ export const listStacks = (
   { node }: { readonly node?: string | undefined } = {},
 ): readonly StackSummary[] => summarizeStacks(ctx, listShownStackIds(ctx, node));
 
-/** Omits the copies of a running drill, rehearsal or opened backup. Those that a killed process left behind are shown. */
+/**
+ * Omits the copies of a running drill, rehearsal or opened backup. Those that a killed process left behind are shown.
+ */
 export function listShownStackIds(ctx: OperationContext, node?: string): readonly string[] {
   const copies = ctx.deps.state.archive.activeDrills
     .list()
@@ -166,7 +168,7 @@ export function withLiveState(
   );
 }
 
-/** Good news cannot be trusted while bad news cannot be stored. */
+/** Turns Ready and Healthy into Unknown. While the state's disk is full, a later failure could not have been stored. */
 function withFullDisk({ deps }: OperationContext, conditions: readonly Condition[]): readonly Condition[] {
   const message = `the disk of ${deps.settings.stateDir} is full, so deploys and changes of status cannot be recorded`;
   return conditions.map((condition) =>

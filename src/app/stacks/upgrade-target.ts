@@ -22,7 +22,7 @@ import type { Call } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { withoutHost } from './check.ts';
 
-/** Completes the given fields. Like `check`, it needs Compose but neither the controller nor its secrets. */
+/** Fills in the fields that `given` lacks. Like `windlass check`, it needs Compose, but no controller or secrets. */
 export async function readUpgradeTarget(
   parent: OperationContext,
   given: Partial<UpgradeTarget> & { readonly stack: string },

@@ -63,7 +63,8 @@ export class WaitJudge {
     const { type, failFast, checkImages } = this.#goal;
     const { deps } = this.#ctx;
     const condition = findCondition(conditions, type) ?? null;
-    // A moved tag has no commit, and its stack is Ready both before the update and after its rollback.
+    // The conditions cannot show how an image update ended: it has no commit, and the stack is Ready both before the
+    // update and after its rollback.
     const images = type === 'Ready' ? listUndeployedFindings(deps, stack).filter(({ isRequested }) => isRequested) : [];
     const awaitsImage = images.some(({ isRejected }) => !isRejected);
     if (awaitsImage || checkImages) this.#awaitingImages.add(stack);
@@ -97,7 +98,7 @@ export class WaitJudge {
     );
   }
 
-  /** A release that was deployed has not failed just because the next one came before anyone asked. */
+  /** Finds a successful deploy of the awaited commit, which still counts if a later commit has replaced it since. */
   async #findPastSuccess(stack: string, ready: Condition): Promise<Condition | null> {
     if ((await this.#relate(stack, ready)) !== 'replaced') return null;
     for (const run of listLiveRuns(this.#ctx.deps.store, { stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })) {
@@ -108,7 +109,10 @@ export class WaitJudge {
     return null;
   }
 
-  /** A stall needs the operator. It counts only for a given revision, or it might be an older one. */
+  /**
+   * Returns the message of a Stalled condition, which only the operator can clear. It ends the wait only if it is about
+   * the awaited commit, because otherwise it might be left from an older one.
+   */
   async #findStall(stack: string, conditions: readonly Condition[]): Promise<string | null> {
     const stalled = findCondition(conditions, 'Stalled');
     if (this.#goal.type !== 'Ready' || !this.#revision || stalled?.status !== 'True' || this.#isRetryPending(stack))
@@ -145,7 +149,9 @@ export class WaitJudge {
     return null;
   }
 
-  /** Whether the failure in the status is from before a `reconcile` or `resume` that the controller is still working on. */
+  /**
+   * Whether the failure in the status is from before a `reconcile` or `resume` that the controller is still working on.
+   */
   #isRetryPending(stack: string): boolean {
     const { state, store } = this.#ctx.deps;
     const askedAtMs = state.controller.pendingRetries.get(stack);

@@ -46,7 +46,9 @@ export async function waitForStacks(
   return waitForCondition(ctx, { ...input, revision, timeoutMs: deadlineMs - clock.nowMs() }, call);
 }
 
-/** Ends when each stack has met the goal or failed, at the timeout, or with `failFast` when the first one has failed. */
+/**
+ * Ends when each stack has met the goal or failed, at the timeout, or with `failFast` when the first one has failed.
+ */
 export async function waitForCondition(
   ctx: OperationContext,
   { stacks, timeoutMs, ...goal }: WaitInput,

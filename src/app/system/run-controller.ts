@@ -71,7 +71,8 @@ export async function runControllerOnce(
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
     const { level, reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
-    // A request may end this hold later in the pass. Otherwise the conditions still have it.
+    // UpgradeRequired is not recorded here, because an upgrade request may resolve it later in the same pass. If none
+    // does, the stack's conditions still report it.
     if (reason !== 'UpgradeRequired' && level === 'error' && !firstErrors.has(stack))
       firstErrors.set(stack, { stack, kind: 'failed', reason, message });
     log(entry);

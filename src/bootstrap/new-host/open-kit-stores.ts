@@ -57,7 +57,7 @@ export async function withKitStores<T>(
   };
   const tools = { secret, identity, env, redactor };
   const places = openBackupPlaces(kit.controller, layout.stateDir, archives, tools);
-  // These stores only serve manifests, and connect on first use.
+  // Only manifests are read from the archive stores here. A remote store connects on first use.
   const archiveStores = [archives.place, ...(archives.replicas ?? []).map(({ place }) => place)].map((place) =>
     place && place.kind !== 'dir'
       ? openRemoteStore(place, { ...tools, recipients: [] }).store

@@ -13,9 +13,9 @@ const SYSTEM_SETTINGS = '/etc/windlass/windlass.yaml';
 const SYSTEM_STATE = '/var/lib/windlass';
 
 /**
- * - `command` follows the controller.
- * - `controller` decides itself from which folder the paths of a named file start.
- * - `clone` works on another repository, and reads only a named or local file.
+ * The kind of command that needs the settings. A `command` uses them as the controller last did. The `controller`
+ * decides itself from which folder the relative paths of a named file start. A `clone` command works on another
+ * repository, and reads only a named file or the one in the working directory.
  */
 export type SettingsUser = 'command' | 'controller' | 'clone';
 

@@ -18,7 +18,7 @@ export interface SettingsRecord {
   readonly workDir: string;
   /** The address of its HTTP server. */
   readonly listen: string | null;
-  /** By top-level key, so that a comment is no change. */
+  /** A digest of the value of each top-level key, so that editing a comment in the file does not count as a change. */
   readonly digests: Readonly<Record<string, string>>;
 }
 
@@ -55,7 +55,7 @@ export function readRecord(stateDir: string): SettingsRecord | null {
   return record['stateDir'] === realpathSync(stateDir) ? (record as unknown as SettingsRecord) : null;
 }
 
-/** For callers that work without the record. */
+/** Like `readRecord`, but also returns null if the record cannot be read. */
 export function tryReadRecord(stateDir: string): SettingsRecord | null {
   try {
     return readRecord(stateDir);

@@ -22,7 +22,10 @@ import { createAnswerTests } from './test-answers.ts';
 import { inspectController, superviseStart } from './watch-controller.ts';
 import { readIfExists, writeDraft } from './write-files.ts';
 
-/** The settings take the place of these, or they end with the login. */
+/**
+ * The variables of the user's shell that the service will not have. windlass.yaml replaces those of Windlass, and the
+ * SSH agent ends when the user logs out.
+ */
 const SHELL_ONLY = [
   'WINDLASS_SOURCE',
   'WINDLASS_OVERLAY',

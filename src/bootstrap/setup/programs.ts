@@ -43,7 +43,8 @@ export async function findOwner(checkout: string | null): Promise<Owner> {
   const entry = uid === 0 ? '' : (await runProgram(['getent', 'passwd', String(uid)])).stdout;
   const [name = '', , , gid = '', , home = homedir()] = entry.split(':');
   const prefix = name === '' ? [] : ['setpriv', '--reuid', String(uid), '--regid', gid, '--init-groups', '--'];
-  // The copy keeps the SSH agent, and never gets the secrets of the service.
+  // The environment is copied before `openSetupHost` changes it, so that the owner's programs keep the SSH agent and
+  // never get the secrets of the service.
   const shell = { ...process.env, ...(name !== '' && { HOME: home, USER: name, LOGNAME: name }) };
   return {
     home,

@@ -9,7 +9,7 @@ import { formatTable } from './table.ts';
 
 const MAX_COLUMN_WIDTH = 48;
 
-/** What is proposed, and what is already so. */
+/** The label of each action: first for when it is proposed, then for when it is already in effect. */
 const ACTIONS = {
   'back-up': ['back up', 'backed up'],
   dump: ['dump', 'dumped'],
@@ -83,7 +83,7 @@ function formatChange({ path, settings }: FileChange): readonly string[] {
     return Object.values(settings)
       .flat()
       .map((root) => `${path}: allow ${root}`);
-  // The tables already show the items of the other lists.
+  // Of the lists, only `restic` is printed with its items, because the tables already show those of the others.
   const isShown = (key: string, value: unknown): boolean => !Array.isArray(value) || key.endsWith('.restic');
   const parts = Object.entries(settings).map(
     ([key, value]) => `${key.replace(/^backup\./, '')}${isShown(key, value) ? ` ${formatValue(value)}` : ''}`,

@@ -52,7 +52,7 @@ export class Collector {
   readonly #watchedSinceMs: number;
   #cursor: number;
   #backupTurns: string[] = [];
-  /** What the stacks' turns have found so far. */
+  /** The last known protection of each stack. A round examines only some of the stacks. */
   readonly #protections = new Map<string, Protection | null>();
   #hasSummarized: boolean;
 
@@ -154,7 +154,10 @@ export class Collector {
     }
   }
 
-  /** Returns whether this round has the summary. It waits for a commit, which says what each stack needs. */
+  /**
+   * Returns whether this round makes the one-time summary of existing backup warnings. The summary waits for an
+   * accepted commit, which says what backups each stack needs.
+   */
   #observeBackups(observation: Observation): boolean {
     const { deps, revision } = this.#scope;
     const declared = revision.snapshot?.fleet.stacks;

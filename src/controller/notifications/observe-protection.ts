@@ -20,8 +20,8 @@ const OVERDUE_MS = 60_000;
 const SETTLE_MS = 15 * 60_000;
 
 /**
- * The kinds of one entry are one problem. The remaining kinds have older alerts: see observe-backups.ts, and the notice
- * of an unproven dump.
+ * Each entry groups the kinds of warning that are reported as one problem. The kinds that are missing here have alerts
+ * of their own: see observe-backups.ts, and the notice of an unproven dump.
  */
 const PROBLEMS: readonly {
   readonly name: string;
@@ -74,7 +74,7 @@ export function observeProtection(
       const alert = warning && alerts[warning.kind];
       const key = toProblemKey('protection', `${stack}/${name}`);
       if (warning && alert) {
-        // Without this record, the stack may still turn out to have a schedule or to opt out.
+        // Until its backup settings are recorded, the stack may still turn out to have a schedule or to opt out.
         const delayMs = state.stack.backupNeeds.get(stack) ? alert.delayMs : SETTLE_MS;
         const finding = describeWarning(stack, warning, { ...alert, delayMs });
         findings.set(key, finding);
@@ -118,7 +118,7 @@ export function observeReplicaLag(
   const { archives, state, clock } = scope.deps;
   const names = (archives?.replicas ?? []).map(({ name }) => name);
   for (const name of new Set([...names, ...listSubjects(problems, 'replica-lag')])) {
-    // The alert about the failure says more.
+    // A failing replica has its own alert, which says more than one about its lag.
     if (names.includes(name) && state.archive.replicaFailures.get(name)) continue;
     const lags = [...protections].flatMap(
       ([stack, protection]) =>

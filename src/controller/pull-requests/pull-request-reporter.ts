@@ -35,7 +35,7 @@ const PASS_REHEARSALS_MS = 5 * 60_000;
 interface Memo {
   readonly head: string;
   readonly isQueued?: true;
-  /** The same for the pull request's commit in the merge queue. */
+  /** A separate memo for the pull request's commit in the merge queue. */
   queued?: Memo;
   changes?: PullRequestChanges & { readonly key: string };
   /** Keeps an oversized head from being downloaded at every poll. */
@@ -177,7 +177,10 @@ export class PullRequestReporter {
     if (isWritten && isOver) follower.delete(pull.number);
   }
 
-  /** A merge queue waits for the status on its own commit. That also holds the pull requests ahead, so it is judged anew. */
+  /**
+   * Reports on the commit that a merge queue has made for the pull request, whose status the queue waits for. That
+   * commit also contains the pull requests ahead in the queue, so it is judged anew.
+   */
   async #reportQueued(pull: FollowedPullRequest): Promise<void> {
     const memo = this.#memos.get(pull.number)!;
     if (memo.queued?.head !== pull.headCommit)

@@ -137,7 +137,7 @@ export class PushReporter {
     }
   }
 
-  /** A token that lacks a right lacks it for every push. */
+  /** Does not repeat a warning, because a token that lacks a permission fails in the same way for every push. */
   #warnOnce(code: string, message: string): void {
     if (code !== this.#lastWarning) this.#warn(message);
     this.#lastWarning = code;

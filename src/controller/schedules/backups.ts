@@ -22,7 +22,7 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
   const mayStart = (stack: string): boolean => {
     if (!isAvailable(stack)) return false;
     const blocker = findBlocker(deps, 'backup', { stack });
-    // Without its turn, a backup might never find a gap between frequent jobs.
+    // The reservation holds back the stack's next job, or a backup might never find a gap between frequent jobs.
     if (blocker?.data['job'] !== undefined) reserveTurn(deps, stack, 'backup');
     // A deploy that has waited for the same job is quicker, so it goes first.
     return blocker === null && !isDeployWaiting(deps, stack);
@@ -53,7 +53,7 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
 
 async function runBackup(scope: NodeScope, stack: string): Promise<void> {
   const { deps, ctx, revision, queue, reporter, stop, abort } = scope;
-  // A job of the same minute must not start while the backup is on its way to the lease.
+  // A job that is due in the same minute must not start before the backup has taken the stack's lease.
   reserveTurn(deps, stack, 'backup');
   try {
     if (!revision.snapshot || !(await isBackupDue(ctx, revision.snapshot, stack))) return;

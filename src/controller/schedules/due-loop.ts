@@ -27,11 +27,14 @@ export interface DueRun {
   skip?(): void;
 }
 
-/** A job is expected at its minute. */
+/** How often the loop tries to start runs. It is short, so that a job starts at its scheduled minute. */
 const TICK_MS = 1_000;
-/** The pause after an error that no record of the run keeps. */
+/** How long a run is paused after an error, if it has no `fail` that stores a backoff. */
 const PAUSE_MS = 30_000;
-/** A reconcile takes the stack's lease within this time, or it is slow work that leaves the stack alone. */
+/**
+ * How long a run lets the stack's reconcile go first. By then the reconcile has taken the stack's lease, or it is doing
+ * slow work that leaves the stack alone.
+ */
 const MAX_YIELD_MS = 10_000;
 
 export class DueLoop {
@@ -108,7 +111,10 @@ export class DueLoop {
     return (this.#pauses.get(run.id) ?? 0) <= deps.clock.nowMs() && run.mayStart();
   }
 
-  /** After a downtime, for example, the commits that have arrived are deployed before the missed slots run. */
+  /**
+   * Whether the stack's runs should wait for its reconcile. After a downtime, for example, new commits are deployed
+   * before the missed backups and jobs run.
+   */
   #yieldsToReconcile(stack: string): boolean {
     const { deps, queue } = this.#scope;
     if (!queue.isBusy(stack)) return false;

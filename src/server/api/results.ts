@@ -1,4 +1,5 @@
-// The bodies of the API's responses and the messages of its streams. `scripts/generate/openapi.ts` derives their schemas from here.
+// The bodies of the API's responses and the messages of its streams. `scripts/generate/openapi.ts` derives their
+// schemas from here.
 
 import type { App } from '../../app/app.ts';
 import type { StackCoverage } from '../../app/backups/coverage.ts';

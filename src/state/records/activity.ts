@@ -1,4 +1,5 @@
-// What is stored about a running backup, drill or rehearsal, and about the request that one of them, or a job, should end.
+// What is stored about a running backup, drill or rehearsal, and about the request that one of them, or a job, should
+// end.
 import type { Activity } from '../../core/status/activity.ts';
 
 /** A stack runs one activity in each slot. A `backup-step` is a part of a deploy, restore or move. */

@@ -1,7 +1,9 @@
 // The stored schedules, progress and results of drills.
 import type { Schedule } from '../../core/status/schedule.ts';
 
-/** Stored as `drilling/<id>` before a drill, rehearsal or opened backup changes anything, and deleted after its cleanup. */
+/**
+ * Stored as `drilling/<id>` before a drill, rehearsal or opened backup changes anything, and deleted after its cleanup.
+ */
 export interface ActiveDrillRecord {
   readonly id: string;
   readonly stack: string;
@@ -12,7 +14,9 @@ export interface ActiveDrillRecord {
   readonly names: readonly string[];
   /** The anonymous volumes that their containers had. */
   readonly volumes?: readonly string[];
-  /** The pin that each archive had before the drill, or null if it had none. Only earlier versions replaced those pins. */
+  /**
+   * The pin that each archive had before the drill, or null if it had none. Only earlier versions replaced those pins.
+   */
   readonly pinsBefore: Readonly<Record<string, string | null>>;
   /** Set for `backups open`, which holds a lease for each of `names` instead of the node's drill lease. */
   readonly isOpened?: true;

@@ -28,7 +28,9 @@ export interface RecoverPlan {
    * of a plan without it stay valid. Such a plan runs in the order of `layers`.
    */
   readonly schedule?: readonly ScheduledTarget[];
-  /** The external networks to create first. They are excluded from the digest, because anyone may create them meanwhile. */
+  /**
+   * The external networks to create first. They are excluded from the digest, because anyone may create them meanwhile.
+   */
   readonly networks?: readonly PlannedNetwork[];
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];

@@ -53,7 +53,7 @@ export interface PartialPayload {
 }
 
 export interface RestoreRequest extends RestoreOverrides {
-  /** It counts only together with `enclosed`, so that no live stack can get incomplete data. */
+  /** The data to restore only in part. It is ignored without `enclosed`, so that no live stack gets incomplete data. */
   readonly parts?: readonly PartialPayload[];
   readonly currentSecrets?: CurrentSecrets;
   readonly stack: string;
@@ -144,7 +144,7 @@ export interface RestorePlan {
   readonly generation: Generation;
   /** The live data that the restore replaces. */
   readonly replaced: readonly ReplacedData[];
-  /** The exceptions from `replaced`. Absent if there are none. */
+  /** The data of other stacks that stays as it is, although `replaced` covers it. Absent if there is none. */
   readonly kept?: readonly KeptData[];
   /** The volumes that other stacks of the same recovery restore too, and may have created by then. */
   readonly jointVolumes?: readonly string[];

@@ -34,7 +34,9 @@ export interface RestoreRecord {
     readonly volumes: readonly string[];
   };
   readonly safetyArchive: string | null;
-  /** The data to archive again once the restore is done. Null when the safety archive holds it as it was at the switch. */
+  /**
+   * The data to archive again once the restore is done. Null when the safety archive holds it as it was at the switch.
+   */
   readonly safetyDue?: readonly SafetySource[] | null;
   readonly safetyCompletedAtMs?: number;
   /** When the last attempt to complete the safety archive failed. */
@@ -61,7 +63,9 @@ export interface RestoreRecord {
   readonly downSinceMs?: number;
   /** The IDs and start times of that server's containers, which must not change until the switch. */
   readonly stoppedServer?: string;
-  /** What the replay of each database has failed at or gone past, by service. It names tables, so it is never published. */
+  /**
+   * What the replay of each database has failed at or gone past, by service. It names tables, so it is never published.
+   */
   readonly replayOutput?: Readonly<Record<string, readonly string[]>>;
   readonly fault: { readonly code: string; readonly message: string } | null;
   /** The status of each step and resource, for display. The keys appear in JSON output and must not change. */

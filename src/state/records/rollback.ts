@@ -4,13 +4,18 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 export interface RollbackRecord {
   /** The digest of the desired state that was rolled back. */
   readonly digest: string;
-  /** The same without inherited digests, which it may lose once another revision runs. Absent in older records. */
+  /**
+   * `digest` without the digests that the desired state inherited, which it may lose once another revision runs. Absent
+   * in older records.
+   */
   readonly ownDigest?: string;
   /** The digest of its deploy hooks, because a change to those is a fix too. Absent in older records. */
   readonly hooks?: string;
   /** Git's newest commit at the time. */
   readonly revision: string;
-  /** The revision that a manual rollback left. `revision` may only have waited. Absent in older records. */
+  /**
+   * The revision that ran before a manual rollback. `revision` may never have been deployed. Absent in older records.
+   */
   readonly from?: string;
   /** The revision that runs instead. */
   readonly instead: string;

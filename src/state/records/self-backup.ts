@@ -26,7 +26,9 @@ export interface KitRecord {
   readonly madeAtMs: number;
   /** A keyed digest of each part of the kit, by its name in messages. */
   readonly digests: Readonly<Record<string, string>>;
-  /** The age keys to which the kit is encrypted. Absent with a passphrase, and for a kit of version 0.3.0 or earlier. */
+  /**
+   * The age keys to which the kit is encrypted. Absent with a passphrase, and for a kit of version 0.3.0 or earlier.
+   */
   readonly recipients?: readonly string[];
 }
 

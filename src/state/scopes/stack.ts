@@ -64,12 +64,17 @@ export function defineStackScope(store: StateStore) {
     resumedRollbacks: define<{ readonly digest: string; readonly pullRequests: readonly number[] }>('resumed/', {
       clearOn: 'always',
     }),
-    /** The last commit with the version that the hold of that time keeps out, and a later one that did not resolve. */
+    /**
+     * For the hold that began at `sinceMs`: the last commit with the version that it keeps out, and a later commit that
+     * did not resolve.
+     */
     heldCommits: define<{ readonly sinceMs: number; readonly commit: string; readonly invalid?: string }>(
       'held-commit/',
       { clearOn: 'always' },
     ),
-    /** Whether each of the last compared commits changed the stack, by `PARENT COMMIT`. It only saves calls of Compose. */
+    /**
+     * Whether each of the last compared commits changed the stack, by `PARENT COMMIT`. It only saves calls of Compose.
+     */
     comparedCommits: define<Readonly<Record<string, boolean>>>('compared-commits/', { clearOn: 'always' }),
     /** The windows that the stack's removal obeys. Absent if it never had any, or if an older version deployed it. */
     windows: define<readonly DeployWindow[]>('windows/', { clearOn: 'always' }),
@@ -81,7 +86,9 @@ export function defineStackScope(store: StateStore) {
     /** It survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
     unpinnedImages: define<UnpinnedImages>('unpinned-images/', { clearOn: ['purge', 'drill-end'] }),
-    /** The references to external stores that were asked for one version of the stack, and whether each was answered. */
+    /**
+     * The references to external stores that were asked for one version of the stack, and whether each was answered.
+     */
     storeReads: define<{ readonly inputDigest: string; readonly answered: Readonly<Record<string, boolean>> }>(
       'store-reads/',
       { clearOn: ['uninstall', 'purge', 'drill-end'] },
@@ -124,7 +131,9 @@ export function defineStackScope(store: StateStore) {
     jobs: define<JobRecord>('job/', { isNested: true, clearOn: 'always' }),
     jobLogs: define<string>('job-log/', { isNested: true, clearOn: 'always' }),
     jobPauses: define<JobPause>('job-pause/', { isNested: true, clearOn: 'always' }),
-    /** Until when waiting work goes before the next slot. The ID is `STACK/command`, `STACK/backup` or `STACK/request`. */
+    /**
+     * Until when waiting work goes before the next slot. The ID is `STACK/command`, `STACK/backup` or `STACK/request`.
+     */
     jobWaiters: define<number>('job-waiter/', { isNested: true, clearOn: 'always' }),
 
     backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),

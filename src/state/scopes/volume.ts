@@ -8,7 +8,7 @@ import type { OrphanedVolume, RetainedData } from '../records/volume.ts';
 import { Repository } from '../repository.ts';
 
 interface RecordedOwner extends Pick<VolumeOwner, 'mode' | 'uid' | 'gid'> {
-  /** Set if a commit has changed the owner. Until that is done, the volume may have this owner or the new one. */
+  /** Set if a commit has changed the owner. While it is `begun`, the volume may have this owner or the new one. */
   readonly correction?: 'begun' | 'done';
 }
 

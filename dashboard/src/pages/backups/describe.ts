@@ -15,7 +15,10 @@ export function findFailure({ status, runs, archives }: StackTimeline): string |
 
 const getCreationMs = (archive: ArchiveSummary): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
 
-/** The controller's answer. Only this page lists the store, so it also notices an archive that has vanished from it. */
+/**
+ * Returns the controller's rating of the stack's backups, unless the last archive is gone or damaged. Only this page
+ * can notice that, because it lists the archive store.
+ */
 export function rateProtection({ protection, status, archives }: StackTimeline, hasArchiveList: boolean): Rating {
   if (!protection) return 'not-deployed';
   if (protection.state !== 'ok') return protection.state;

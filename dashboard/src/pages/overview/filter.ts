@@ -60,7 +60,7 @@ const MIN_COMMIT_LENGTH = 6;
 
 function matchesWord({ stack, group, label, message }: StackRow, word: string): boolean {
   if (word.length >= MIN_COMMIT_LENGTH && stack.revision?.startsWith(word)) return true;
-  // Alerts and the CLI give the reason's own name.
+  // Alerts and the CLI show the raw reason instead of the label, so people may search for either.
   const reason = findCondition(stack, 'Ready')?.reason ?? '';
   return `${stack.name} ${group === 'ready' ? '' : `${label} ${reason} ${message}`}`.toLowerCase().includes(word);
 }

@@ -1,7 +1,7 @@
 // Folds the failed attempts at one change into one row of the history.
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 
-/** The operations that the controller retries. Every other run is something new. */
+/** The operations that the controller retries. A run of any other operation always gets its own row. */
 const RETRIED = ['deploy', 'rollback', 'heal', 'backup', 'uninstall'];
 
 /** Newest first. */

@@ -80,7 +80,7 @@ interface RunProps {
 function Run({ attempts, isCutOff, onRollBack }: RunProps) {
   const [run] = attempts;
   const { stack, operation, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
-  // A retry finds only the changes that the first attempt has left.
+  // The changes come from the first attempt, because a retry lists only those that were still left to make.
   const { trigger, changes } = attempts.at(-1) ?? run;
   const log = attempts.find((attempt) => attempt.log)?.log;
   return (

@@ -8,7 +8,7 @@ import { type CheckResult, toFailedCheck } from './check-result.ts';
 
 const HELP = 'commit a change that recreates the service, such as a more exact `version`, when a restart suits you';
 
-/** `tip` is the newest commit, which tells the stacks of corrected apps from all others. */
+/** `tip` is the newest commit. Only its stacks whose app has had an earlier template are checked. */
 export async function checkApps(ctx: OperationContext, tip: string, signal: AbortSignal): Promise<CheckResult[]> {
   const results: CheckResult[] = [];
   const declared = await ctx.reader.read(tip).catch(ignoreFault);

@@ -22,7 +22,7 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
   });
   const warnings = protections.flatMap(({ stack, warnings }) => warnings.map((warning) => ({ stack, ...warning })));
   const results = groupWarnings(warnings, deps.clock.nowMs()).map(({ kind, text, help }): CheckResult => {
-    // Only these two change the exit code.
+    // Only a failing or overdue backup changes the exit code of `doctor`.
     const isFailure = kind === 'failing' || kind === 'overdue';
     return { check: CHECK, ...(isFailure ? { ok: false } : { ok: true, warning: true }), says: text, help };
   });

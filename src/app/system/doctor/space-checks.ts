@@ -37,7 +37,9 @@ const toUnknown = (check: string, subject: string, error: unknown): CheckResult 
   help: 'run `df` and `docker system df` on that host',
 });
 
-/** Skips the nodes and stores that have not passed an `earlier` check, so that each outage is awaited and reported once. */
+/**
+ * Skips the nodes and stores that have not passed an `earlier` check, so that each outage is awaited and reported once.
+ */
 export async function checkSpace(
   ctx: OperationContext,
   earlier: readonly CheckResult[],
@@ -147,7 +149,7 @@ async function checkRetention(ctx: OperationContext): Promise<readonly CheckResu
   if (unlimited.length === 0) return [];
   const stacks = [...new Set(unlimited.map(({ stack }) => stack))].sort();
   const names = stacks.length > MAX_STACKS_SHOWN ? plural(stacks.length, 'stack') : stacks.join(', ');
-  // Archives share the blobs that have not changed.
+  // The sum is only an upper limit, because archives share the blobs that have not changed.
   const bytes = sum(unlimited.map(({ sizeBytes }) => sizeBytes));
   const says = `up to ${formatSize(bytes)} in ${plural(unlimited.length, 'archive')} of ${names}, without \`keep\``;
   return [toCost('retention', says, bytes, 'set `backup.keep`, or run `windlass backups remove ID`')];

@@ -14,7 +14,7 @@ import { EXIT } from '../../exit-codes.ts';
 import { withTransferLine } from '../../transfer-line.ts';
 
 const DEFAULT_DURATION_MS = 2 * 3_600_000;
-/** A printed command needs these to find the same state and nodes. */
+/** The flags that are repeated in the commands that this one prints, so that they find the same state and nodes. */
 const LOCATING_FLAGS = ['config', 'state', 'host'];
 
 export const openBackup: Command = {

@@ -10,7 +10,7 @@ import { quotePath } from '../../views/init.ts';
 import { NEXT_STEPS } from '../../views/next-steps.ts';
 import { formatProposal } from '../../views/protect.ts';
 
-/** Opens the whole repository that the current folder is in. `root` is the way there. */
+/** Opens the whole repository that the current folder is in. `root` is the relative path to its top folder. */
 export async function openRootCheckout(
   context: CommandContext,
 ): Promise<{ readonly root: string; readonly checkout: Checkout }> {

@@ -34,7 +34,7 @@ export async function chooseRoute(context: CommandContext, local: CloneService, 
   const { io, flags } = context;
   const isAsked = io.interactive && !flags['yes'];
   const isNamed = flags['push'] === true || flags['pr'] === true;
-  // An upgrade opens the repository in place of the controller's state, to read the new image.
+  // An upgrade cannot use the controller's state, because it opens the repository instead, to read the new image.
   const needsHost = kind !== 'Upgrade' && (isAsked || isNamed || flags['wait'] === true);
   const host = needsHost ? await findOwnController(context, local) : null;
   if (flags['wait'] && host === null)
@@ -54,7 +54,8 @@ export async function chooseRoute(context: CommandContext, local: CloneService, 
     remote,
     isDirect: remote !== null && (runsNow || flags['wait'] === true),
     isWatched,
-    // A purge is signed before its stack is gone, and a recovery before its archives are imported.
+    // A purge cannot be checked yet, because it is signed before its stack is gone. Nor can a recovery, which is signed
+    // before its archives are imported.
     checks: host !== null && kind !== 'Purge' && kind !== 'Recover' && flags['not-before'] === undefined,
     follows:
       host !== null && ((isAsked && kind === 'Restore') || flags['wait'] === true) && (remote !== null || isWatched),

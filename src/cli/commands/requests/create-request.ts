@@ -118,7 +118,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   return publishRequest(context, { local, authority, draft, signed, approval, target, route });
 }
 
-/** Takes what the flags of an upgrade leave open from the commit that the request is based on. */
+/** Reads the service, image and mounts of an upgrade from the request's base commit, unless flags gave them. */
 async function completeUpgrade(
   { open, call }: CommandContext,
   { clone }: CloneService,
@@ -160,7 +160,7 @@ async function publishRequest(
   const isOnMain = branch === getBranchName(authority);
   const isPublished = lacks === null && (pushed?.result.published ?? (route.isWatched && isOnMain));
   const fields = { ...result, missing, mayStillSign, tags, published: isPublished, ...pushed?.result };
-  // A script that passed --wait must not take a request that needs others for one that has run.
+  // With --wait, even a request that lacks approvals is followed, or a script would take it for one that has run.
   const follows =
     route.follows && isPublished && (context.flags['wait'] === true || (isOnMain && evaluation.state === 'ready'));
   if (!json) io.print(id);

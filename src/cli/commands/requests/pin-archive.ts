@@ -52,7 +52,7 @@ export async function pinArchive(
     pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]),
   );
   const { kind, stack, stacks = [stack], archive: given } = document;
-  // A stack in `from` has its archive there.
+  // A stack that is listed in `from` names its archive there, so `archive` need not contain it.
   const own = (stacks as readonly string[]).filter((name) => !Object.hasOwn(document['from'] ?? {}, name));
   const need: ArchiveNeed = { stacks: own, acceptsGroup: kind === 'Recover' };
   const isFullId = typeof given === 'string' && given.length === 64;

@@ -12,7 +12,10 @@ export function warnOfSharedData(request: Request, places: readonly SharedPlace[
   return describeSharedPlaces(places, targets);
 }
 
-/** Without a status document, it asks the state directory. Signing needs no controller, so neither has to exist. */
+/**
+ * Reads the data that stacks share from the status document, or else from the state directory. It returns an empty list
+ * if there is neither, because signing needs no controller.
+ */
 export async function readSharedData(context: CommandContext, reading: StatusReading): Promise<readonly SharedPlace[]> {
   if (reading.kind === 'verified') return reading.document.sharedData ?? [];
   try {

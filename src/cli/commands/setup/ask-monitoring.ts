@@ -90,7 +90,7 @@ function guessKind(url: string): ReceiverKind | undefined {
   return /^ntfy(?:\.|$)/.test(hostname) ? 'ntfy' : undefined;
 }
 
-/** The URL goes into a file, because it is usually all that a sender needs. */
+/** The URL is stored in a file like a secret, because knowing it is usually enough to send messages. */
 async function askHttp({ answers, draft }: Interview, url: string, kind: string, kept?: Receiver): Promise<object> {
   if (!/^https?:\/\/\S+$/.test(url)) throw new UsageError("the receiver's URL must start with http:// or https://");
   const token =

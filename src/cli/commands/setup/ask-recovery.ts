@@ -38,7 +38,7 @@ export async function askOffsite(interview: Interview): Promise<void> {
   const replica = isSameStore
     ? { ...present, ...store, ...(store.kind !== 'dir' && { encrypt: present?.encrypt }), name: REPLICA }
     : { name: REPLICA, ...store, keep, uploadLimit };
-  // The round trip drops the settings that are absent.
+  // The round trip through JSON drops the keys whose value is undefined.
   draft.putNamed(['archives', 'replicas'], replicas, JSON.parse(JSON.stringify(replica)) as { name: string });
   if (!(await hasChanged(interview, before))) return;
   await host.testReplica(draft, REPLICA);

@@ -14,7 +14,7 @@ export interface Branch extends CheckoutPosition {
   readonly remote: string | null;
 }
 
-/** A shorter user name without a password is not a token. */
+/** A user name in a URL without a password is taken for a token if it has at least this length. */
 const MIN_TOKEN_LENGTH = 16;
 
 export async function addPlaces({ host: { found }, answers, clone, env, draft }: Interview): Promise<void> {
@@ -59,7 +59,7 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   if (source.kind === 'http') await addLogin(interview, isNew ? source.login : undefined);
   const hasNewKey = source.kind === 'ssh' && (declared === undefined || answers.flag('git-key-file') !== undefined);
   if (hasNewKey) await addSshKey(interview);
-  // Beside --offsite, the host keys may be those of the store alone.
+  // Together with --offsite, --known-hosts-file may be meant for the off-site store alone, and not for the git server.
   const hasNewHostKey = answers.hasAny(['known-hosts-file']) && !answers.hasAny(['offsite']);
   if (source.kind === 'ssh' && (hasNewKey || hasNewHostKey)) await addHostKey(interview);
   const test = () => host.testSource(draft, branch && (head?.commit ?? null));
@@ -110,7 +110,10 @@ async function addLogin(interview: Interview, { username = '', password = '' } =
   else if (isTokenName || password) await addToken(interview, isTokenName ? username : password);
 }
 
-/** The service has no agent, and a recovery kit holds only a key that the settings name. */
+/**
+ * Asks for a key file, because the service has no SSH agent, and a recovery kit saves only a key that the settings
+ * name.
+ */
 async function addSshKey({ answers, draft }: Interview): Promise<void> {
   const key = await answers.file(
     'git-key-file',

@@ -41,7 +41,7 @@ export async function addKnownHosts(
   );
 }
 
-/** Whether a question has changed a setting or a credential, which then needs its test. `before` is its first draft. */
+/** Whether a question has changed a setting or credential since the draft `before`. Only a change needs a test. */
 export async function hasChanged({ draft, host }: Interview, before: Draft): Promise<boolean> {
   for (const [path, content] of draft.files)
     if (!before.files.has(path) && (await host.readFile(path))?.trim() !== content.trim()) return true;

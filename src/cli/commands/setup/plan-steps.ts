@@ -90,7 +90,10 @@ function planPush({ host, draft, keys, branch }: SetupPlan): Step | null {
   };
 }
 
-/** A controller would take the running projects over without showing its plan. */
+/**
+ * The first deploy runs as `windlass apply`, because the controller would take the running projects over without
+ * showing its plan.
+ */
 function planFirstDeploy({ host, service, controller, isConfirmed, runCommand }: SetupPlan): Step | null {
   if (service === null || host.found.isUsed || controller.isRunning) return null;
   return {

@@ -17,7 +17,7 @@ import { describeFirstBackups, planFirstBackups, takeFirstBackups } from './firs
 import type { Interview } from './interview.ts';
 import { describeFiles, planSteps, type SetupPlan } from './plan-steps.ts';
 
-/** `questions` are the flags that an answer has to use. */
+/** `questions` are the flags that answer questions. One that is passed but never used is an error. */
 export async function runSetup(context: CommandContext, questions: readonly string[]): Promise<number> {
   const { io, flags, stop } = context;
   if (!context.setupHost) throw new Error('setup needs a way to open the host');

@@ -25,7 +25,7 @@ export const command: Command = {
       stdout.on('resize', () => onSize(stdout.columns, stdout.rows)).emit('resize');
     };
     const terminal = { stdin, stdout, stderr, ...(stdin.isTTY && stdout.isTTY && !flags['no-tty'] && { openTty }) };
-    // A shell would outlive its closed window.
+    // The command is cancelled when the terminal closes. Otherwise a shell would keep running in the container.
     const closed = new AbortController();
     const onClosed = (): void => closed.abort(new Fault('CANCELLED', 'the terminal or the input was closed'));
     process.on('SIGHUP', onClosed);
