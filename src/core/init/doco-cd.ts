@@ -45,6 +45,13 @@ const IMPORTED_FIELDS = new Map<string, readonly [(value: unknown) => boolean, s
   ['auto_discover_opts', [isMap, 'a map']],
 ]);
 
+const READ_PROBLEMS = new Map<string, string>([
+  ['missing', 'it is not in the working tree; restore it, or commit its removal'],
+  ['too-large', 'it is larger than 1 MiB; make it smaller'],
+  ['not-a-file', 'it is not a regular file; replace it with one'],
+  ['unreadable', 'opening it failed; check its permissions'],
+]);
+
 const FIELD_HELP = new Map([
   ['external_secrets', 'put the values in a .env file in the overlay, in a SOPS file or in the vault'],
   ['reference', 'all stacks follow one ref; choose it with --ref'],
@@ -135,7 +142,7 @@ function isOtherSource({ checkout }: ComposeFiles, { source, repository_url: url
 function readConfigs(compose: ComposeFiles, file: string, result: DocoImport): { config: Config; place: Place }[] {
   const text = compose.checkout.read(file);
   if (!isString(text)) {
-    const summary = `cannot read ${file}: ${text.refused}`;
+    const summary = `cannot read ${file}: ${READ_PROBLEMS.get(text.refused) ?? text.refused}`;
     result.errors.push({ severity: 'error', code: 'TEXT_UNREADABLE', summary, place: { file, line: 0, column: 0 } });
     return [];
   }
