@@ -3,9 +3,9 @@ import { formatSize } from './size.ts';
 
 export interface DiskSpace {
   readonly freeBytes: number;
-  /** Null if the store does not tell. */
+  /** Null if the archive store does not report its size. */
   readonly totalBytes: number | null;
-  /** Absent if the file system has no fixed number of them. */
+  /** Absent if the file system has no fixed number of inodes. */
   readonly inodes?: { readonly free: number; readonly total: number };
   /** Identifies a file system of the controller's host. */
   readonly device?: string;
@@ -17,7 +17,7 @@ const [MIB, GIB] = [2 ** 20, 2 ** 30];
 /** A level begins when the free space is below both limits, so that neither a small nor a large disk warns too early. */
 const LIMITS = { full: { share: 0.01, bytes: 64 * MIB }, low: { share: 0.1, bytes: 10 * GIB } } as const;
 const ASSUMED_TOTAL_BYTES = 10 * GIB;
-/** The usual ratio of ext4, by which inodes get the same limits. */
+/** The usual ratio on ext4. Inodes are converted to bytes with it, so that the same limits apply to them. */
 const BYTES_PER_INODE = 16_384;
 
 /** Like `df`, it leaves out the blocks that are reserved for root. */

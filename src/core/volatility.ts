@@ -2,7 +2,7 @@
 import { isWithin } from './paths.ts';
 
 export interface Volatility {
-  /** The end of a sentence about the path. */
+  /** Why the files would vanish, worded to follow the path in a sentence. */
   readonly problem: string;
   /** False for a memory disk that the host's owner has mounted there on purpose. */
   readonly isRefused: boolean;
@@ -22,7 +22,8 @@ export function judgeVolatility(path: string, table: string, hasContainerMark: b
     .toSorted((a, b) => a.point.length - b.point.length)
     .findLast(({ point }) => point === '/' || isWithin(path, point));
   if (mount === undefined) return null;
-  // A machine that was made from an image keeps the mark, but no engine mounts this file there.
+  // A virtual machine that was made from a container image has the mark too, but only in a container is /etc/hosts a
+  // mount.
   const isContainer = hasContainerMark && mounts.some(({ point }) => point === '/etc/hosts');
   if (MEMORY_TYPES.includes(mount.type))
     return {

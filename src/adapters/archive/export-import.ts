@@ -22,7 +22,7 @@ import { untilAborted } from './until-aborted.ts';
 
 /** Limits the total size of a group's manifests, which stay in memory until all blobs are stored. */
 const MAX_MANIFESTS_BYTES = 128 * 1024 * 1024;
-/** That is about 16 TB of packs. */
+/** The limit on the files of an imported restic repository, which allows about 16 TB of packs. */
 const MAX_REPOSITORY_FILES = 1_000_000;
 const REPOSITORY_FILE = /^restic\/(config|(?:data\/[0-9a-f]{2}|index|keys|snapshots)\/[0-9a-f]{64})$/;
 

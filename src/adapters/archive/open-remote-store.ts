@@ -41,7 +41,9 @@ export function openRemoteStore(
 ): {
   readonly store: ArchiveStore;
   readonly encryption: StoreEncryption | null;
-  /** The first gets new snapshots. An encrypted store may have others from the time before. */
+  /**
+   * New snapshots go to the first. An encrypted store has a second one, for the snapshots from before it was encrypted.
+   */
   readonly repositories: readonly [OpenRepositoryFiles, ...OpenRepositoryFiles[]];
 } {
   const { holdsElsewhere, identity, recipients, redactor } = deps;

@@ -5,13 +5,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const SLICE_BYTES = 32 * 1024;
 /** Timers fire late, so a transfer may catch up on this much time. */
 const CATCH_UP_MS = 100;
-/** restic uploads five files at once, beside its lock and the markers of the store. */
+/** The most uploads that share the limit. restic sends five files at once, beside its lock and the store's markers. */
 const MAX_PARALLEL_UPLOADS = 8;
 
 /** Parallel uploads share the limit, and take turns slice by slice. */
 export class UploadLimit {
   readonly #bytesPerMs: number;
-  /** When the bytes that have been admitted so far are paid for. */
+  /** The time at which all bytes admitted so far would have been sent at the permitted rate. */
   #paidAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(bytesPerSecond: number) {

@@ -5,12 +5,12 @@ import { dirname } from 'node:path';
 import { type DiskSpace, toDiskSpace } from '../../core/disk-space.ts';
 import { readFromDisk } from '../files/disk-calls.ts';
 
-/** With less, a transaction of the state may not fit. */
+/** With less free space than this, a transaction of the state database may not fit. */
 const MIN_STATE_BYTES = 256 * 1024;
 const EXT4 = 0xef53;
-/** Root may use the reserve of ext4, except for a last part that the kernel keeps. */
+/** Root may write to the reserved blocks of ext4, except for about this much, which the kernel keeps for itself. */
 const MIN_RESERVE_BYTES = 32 * 2 ** 20;
-/** A listing asks once for each stack. */
+/** How long the check for a full disk is cached, because a listing of stacks runs it once for each stack. */
 const CACHE_MS = 1_000;
 
 /** Throws the file system's error, or DISK_TIMEOUT. */
@@ -39,7 +39,7 @@ function isFull(path: string): boolean {
     // Some file systems report no size, or no inodes.
     return (blocks > 0 && bavail * bsize < MIN_STATE_BYTES && !hasReserve) || (files > 0 && ffree === 0);
   } catch {
-    // The next use of the state reports a directory that is gone.
+    // If the state directory is gone, the next use of the state database reports that.
     return false;
   }
 }

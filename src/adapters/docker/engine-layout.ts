@@ -7,9 +7,9 @@ const CACHE_MS = 5 * 60_000;
 
 export interface EngineLayout {
   readonly dataRoot: string;
-  /** Root in its containers, helpers included, is then the user who runs the engine. */
+  /** In a rootless engine, root in a container (helper containers included) is the user who runs the engine. */
   readonly isRootless: boolean;
-  /** Set under userns-remap. */
+  /** The host's user and group that a container's root maps to under userns-remap. Null without userns-remap. */
   readonly ownerBase: OwnerBase | null;
 }
 
@@ -29,7 +29,7 @@ export function createLayoutReader(client: ApiClient): () => Promise<EngineLayou
 }
 
 function toLayout({ DockerRootDir: dataRoot = '', SecurityOptions: options }: ApiInfo): EngineLayout {
-  // Under userns-remap, the engine names its data root after the owner that root becomes.
+  // Under userns-remap, the data root ends in `UID.GID`, the host's user and group that a container's root maps to.
   const base = options?.includes('name=userns') ? /\/(\d+)\.(\d+)$/.exec(dataRoot) : null;
   return {
     dataRoot,

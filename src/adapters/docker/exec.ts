@@ -80,7 +80,8 @@ export async function execInContainer(
       input.onLine({ stream: 'stderr', text: (error as Fault).message });
       return { exitCode: code, timedOut: false };
     }
-    // A command that exits before it has read its input resets the connection. Its exit code says more than that.
+    // A command that exits before it has read its input resets the connection. If it failed, its exit code is reported
+    // instead of the reset.
     if (killed === null && !(socket && (await waitForExit(client, clock, execId)).ExitCode)) throw error;
   } finally {
     signal.removeEventListener('abort', onAbort);
@@ -127,13 +128,16 @@ const buildStartRequest = (execId: string) =>
 
 const startExec = (client: ApiClient, execId: string): Promise<Readable> => client.stream(buildStartRequest(execId));
 
-/** Throws only the errors of `input`. Those of the connection reach its reader. */
+/** Throws only the errors of `input`. An error of the connection is reported by the code that reads the output. */
 async function writeInput(socket: Writable, input: NonNullable<ExecInput['stdin']>): Promise<void> {
   for await (const chunk of input) if (await new Promise((resolve) => socket.write(chunk, resolve))) return;
   socket.end();
 }
 
-/** After `discard`, the output is read and dropped, because the engine ends no exec whose output is pending. */
+/**
+ * Once `discard` aborts, the output is read and dropped, because the engine does not end an exec that has unread
+ * output.
+ */
 async function readOutput(
   body: Readable,
   { onLine, stdout }: Pick<ExecInput, 'onLine' | 'stdout'>,

@@ -48,7 +48,7 @@ export async function digestFile(
   signal: AbortSignal,
 ): Promise<FileDigest | null> {
   const file = (await digestArchive(client, id, path, signal)).get(posix.basename(path));
-  // The engine answers with 404 for a missing container too, for which this call throws.
+  // A 404 from the archive API may also mean that the container is gone. In that case, this request throws.
   if (!file) await client.send({ method: 'GET', path: containerPath(id, '/json'), signal });
   return file ?? null;
 }
@@ -60,7 +60,7 @@ export async function digestImageFiles(
 ): Promise<FileDigests> {
   // The name depends only on the stack, so the next call replaces a container that a crash has left.
   const name = `windlass-image-files-${hash('sha256', stack).slice(0, 16)}`;
-  // It mounts nothing. Its only volumes are the copies that the engine makes for the image's `VOLUME` lines.
+  // Removing the volumes loses no data. The container has only those that the engine creates for `VOLUME` lines.
   const remove = () =>
     client.send({ method: 'DELETE', path: `/containers/${name}`, query: { v: true }, accept: [404] });
   const body = {

@@ -1,4 +1,5 @@
-// Sets the owner of a volume's root, and reads those of its files, through a temporary helper container that is never started.
+// Sets the owner of a volume's root folder, and reads the owners of its files, through a temporary helper container
+// that is never started.
 
 import { createHash } from 'node:crypto';
 import { encodeTarHeader, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';

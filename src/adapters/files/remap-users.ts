@@ -9,7 +9,8 @@ export function remapUsers(paths: readonly WritablePath[], base: OwnerBase | nul
     if (user === null) return [];
     return { ...mount, user: user.isOnHost ? user : { uid: base.uid + user.uid, gid: base.gid + (user.gid ?? 0) } };
   });
-  // Root in a container may write only to the files of remapped users. It comes last, because the first user is the owner.
+  // Root in a container may write only to the files of remapped users. Root's mounts are listed last, because the first
+  // user that is listed for a path becomes its owner.
   const hasUser = (path: string): boolean => remapped.some((mount) => isWithin(path, mount.path));
   const ofRoot = paths.filter(({ user }) => user === null);
   return [...remapped, ...ofRoot.map((mount) => (hasUser(mount.path) ? mount : { ...mount, user: base }))];

@@ -82,7 +82,10 @@ export class ScratchFolders {
     for (const name of names) if (SCRATCH_NAME.test(name) && (await this.#isAbandoned(name))) this.#remove(name);
   }
 
-  /** The asynchronous `rm` makes four trips to the thread pool for each folder, and every resolve has about twenty. */
+  /**
+   * Removes synchronously, because the asynchronous `rm` makes four trips to the thread pool for each folder, and
+   * resolving one stack's Compose files leaves about twenty folders.
+   */
   #remove(name: string): void {
     rmSync(join(this.#directory, name), { recursive: true, force: true });
     rmSync(join(this.#directory, name + OWNER_SUFFIX), { force: true });

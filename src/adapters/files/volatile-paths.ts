@@ -6,10 +6,13 @@ import { judgeVolatility, type Volatility } from '../../core/volatility.ts';
 import { isInContainer } from '../docker/shared-paths.ts';
 import { readFromDisk } from './disk-calls.ts';
 
-/** The disk of a store may be asleep. */
+/** The time limit is generous, because the disk of an archive store may have to spin up first. */
 const LIMIT_SECONDS = 120;
 
-/** Returns null if the path lasts as long as the state directory, which itself is judged on its own. */
+/**
+ * Returns null if the path is durable. Any path but the state directory also passes if the state directory would vanish
+ * too.
+ */
 export async function findVolatility(path: string, stateDir: string): Promise<Volatility | null> {
   // Only Linux has this table.
   const table = await readFile('/proc/self/mountinfo', 'utf8').catch(() => '');
@@ -29,6 +32,9 @@ export async function assertDurable(path: string, stateDir: string): Promise<voi
     throw new Fault('PATH_NOT_DURABLE', `${path} ${found.problem}`, { data: { path } });
 }
 
-/** Returns the real path of the innermost part that can be read. A write reports the other errors itself. */
+/**
+ * Returns the real path of `path`, or of its nearest parent that can be resolved. Errors are left for a later write to
+ * report.
+ */
 export const findExistingParent = (path: string): Promise<string> =>
   realpath(path).catch(() => (path === '/' ? path : findExistingParent(dirname(path))));

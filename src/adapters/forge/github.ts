@@ -6,7 +6,7 @@ import { type ForgeUser, type Platform, readTokenUser } from './platform.ts';
 
 /** Later versions no longer return `merge_commit_sha`. */
 const API_VERSION = '2022-11-28';
-/** GitHub builds no more entries at once. */
+/** The most entries of a merge queue that GitHub builds at once. */
 const MAX_QUEUED_MERGES = 100;
 
 export function createPlatform(repository: string): Platform {
@@ -37,7 +37,8 @@ export function createPlatform(repository: string): Platform {
     async listQueuedMerges(api, baseBranch, signal) {
       const prefix = `heads/gh-readonly-queue/${baseBranch}/pr-`;
       const path = `${root}/git/matching-refs/${prefix.split('/').map(encodeURIComponent).join('/')}`;
-      // A token that cannot read "Contents" still serves a repository without a queue.
+      // A refusal counts as an empty queue, so that a token without the "Contents" permission works where no queue is
+      // used.
       const { status, json } = await api.send({ path, accept: [403, 404], signal });
       return (status >= 400 ? [] : json.list()).slice(0, MAX_QUEUED_MERGES).flatMap((entry) => {
         const headRef = entry.at('ref').text();

@@ -61,7 +61,8 @@ export function createIdentityProvider(options: IdentityProviderOptions): Identi
           prefersBasic = usesBasic;
           return tokens;
         };
-        // The metadata does not say which method this client is registered for. A refused client has not used up its code.
+        // If the provider refuses the client, the other way to send its secret is tried, because the metadata does not
+        // say which one the client is registered for. A refused client has not used up its authorization code.
         const usedBasic = prefersBasic;
         const tokens = await exchange(usedBasic).catch((error: unknown) => {
           if (options.clientSecretFile === undefined || !isClientRefused(error)) throw error;

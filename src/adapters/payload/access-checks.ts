@@ -41,7 +41,9 @@ export async function findUnreadableEntry(root: string, { signal, exclude }: Wal
   return null;
 }
 
-/** Does the same in a helper container, whose root may not read everything either: on rootless Docker, or on NFS. */
+/**
+ * Looks for an unreadable file from a helper container, because even its root may be refused on rootless Docker or NFS.
+ */
 export async function findUnreadableInHelper(
   pair: FolderPair,
   entry: string,
@@ -49,7 +51,7 @@ export async function findUnreadableInHelper(
 ): Promise<string | null> {
   const skipped = exclude.flatMap((glob) => ['-path', ['.', ...splitGlob(glob)].join('/'), '-prune', '-o']);
   const hasContent = ['(', '-type', 'd', '-o', '-type', 'f', '-size', '+0', ')'];
-  // The services still run, and a file that they have just deleted is not readable either.
+  // A file counts only if it still exists, because the services are running and may just have deleted it.
   const isRefused = ['!', '-readable', '-exec', 'test', '-e', '{}', '-a', '!', '-r', '{}', ';'];
   const path = await pair
     .run(['find', entry, '-ignore_readdir_race', ...skipped, ...hasContent, ...isRefused, '-print', '-quit'])

@@ -97,7 +97,10 @@ class FolderExtraction implements Extraction {
     return this.#add((visitor) => readPayload(open(), payload, visitor), place, false);
   }
 
-  /** restic does not record where a file has holes. */
+  /**
+   * Adds the files of a restic snapshot. Runs of zeros become holes, because restic does not record where a file had
+   * them.
+   */
   addTree(scan: ScanEntries, place: PlaceEntry): Promise<void> {
     return this.#add(scan, place, true);
   }

@@ -65,7 +65,7 @@ export interface PayloadsOptions {
   readonly host: EngineHost;
   readonly environment?: Environment;
   readonly programs: Programs;
-  /** An image on the engine that contains GNU tar. The node's helper image does what this one cannot. */
+  /** An image on the engine that contains GNU tar. The node's helper image is used for whatever this one cannot do. */
   readonly helperImage: string | null;
   /** Absent means that the engine shares this process's file system. */
   readonly node?: {
@@ -104,7 +104,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const { node } = options;
   const isShared = async (): Promise<boolean> => (await node?.sharesFileSystem()) ?? true;
   const findOwnerBase = async () => (await node?.readLayout())?.ownerBase ?? null;
-  // A node's configured image is `helperImage` already.
+  // If the node's image is the configured one, it is the same as `helperImage`, and so no fallback.
   const ensureNodeImage = async (): Promise<string | null> =>
     node && !node.helpers.image.isConfigured ? node.helpers.image.ensure() : null;
   const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
@@ -339,7 +339,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     if (kind === 'host-path')
       obstacle = await findUnreadableEntry(join(getPayloadHostPath(location), file ?? ''), { signal, exclude });
     else if (kind === 'helper-container' && (await helper.findCommandObstacle(signal)) === null) {
-      // A search that takes this long proves nothing. The read tells a large folder from a disk that hangs.
+      // A search that times out counts as having found nothing. The later read can tell a large folder from a disk that
+      // hangs.
       const limit = AbortSignal.timeout(stallMs);
       const pair = helper.openPair(location, null, AbortSignal.any([signal, limit]));
       obstacle = await findUnreadableInHelper(pair, file === undefined ? '.' : `./${file}`, exclude).catch(
@@ -400,7 +401,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           contentBytes: summary.sizeBytes,
           entries: summary.entries,
           root: summary.root,
-          // The archive API reports the owners that containers see.
+          // The engine's archive API already reports the owners as containers see them, so it needs no `ownerBase`.
           ...(ownerBase && state.transport!.kind !== 'engine-api' && { ownerBase }),
           way: state.transport!.kind,
           notCaptured: state.notCaptured,
@@ -513,5 +514,8 @@ function ignoreUnlessStalled(error: unknown): null {
   return null;
 }
 
-/** Every transport can leave out all contents, as for a volume that a dump rebuilds. */
+/**
+ * Whether the globs leave out only some of the data. Every transport can leave out all of it, as for a volume that a
+ * dump rebuilds.
+ */
 const excludesPart = (exclude: readonly string[]): boolean => exclude.length > 0 && !exclude.includes('*');

@@ -1,4 +1,5 @@
-// The data host of an engine whose files this process cannot reach. The programs of a helper container act on the node's root.
+// Access to stack data on an engine whose files this process cannot reach. Programs in a helper container work on the
+// node's root file system.
 
 import { dirname, join } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
@@ -14,7 +15,7 @@ import { isNoSpaceMessage } from './tar-command.ts';
 const MAX_LINKS = 40;
 const KINDS: Readonly<Record<string, PathFacts['kind']>> = { d: 'directory', f: 'file', l: 'link' };
 const MISSING = /: (?:No such file or directory|Not a directory)$/;
-/** These texts are the C library's. What surrounds them depends on the `mv`. */
+/** Matches only the C library's error texts, because the rest of the message differs between versions of `mv`. */
 const RENAME_REFUSAL = /cross-device link|resource busy|permission denied|operation not permitted/i;
 
 interface Entry extends PathFacts {

@@ -55,7 +55,7 @@ export function buildTarExtractArguments(directory: string): readonly string[] {
   ];
 }
 
-/** It runs on this host or in a helper container. */
+/** A tar that runs on this host or in a helper container. */
 type TarProcess = Omit<StreamedChild, 'pid'>;
 
 export interface ReadTarOptions extends Omit<TransportReadOptions, 'exclude' | 'hasLargeRecords'> {

@@ -7,7 +7,7 @@ export async function* filterTar(
   tar: AsyncIterable<Buffer>,
   isKept: (entry: TarEntry) => boolean,
 ): AsyncGenerator<Buffer> {
-  /** Each entry reaches from the end of the one before it, so its extended headers belong to it. */
+  /** An entry's bytes begin where the previous entry ends, so they include its extended headers. */
   const entries: { readonly end: number; readonly isKept: boolean }[] = [];
   const listing = new TarListing({
     onEntry: (entry, { contentOffset, storedBytes }) =>

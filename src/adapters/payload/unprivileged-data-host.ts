@@ -1,14 +1,18 @@
-// The data host of a process without root on the engine's own host. A helper container does the work, as on another host.
+// Access to stack data for a Windlass that runs without root on the engine's own host. A helper container does most of
+// the work, as it does on a remote node.
 import { dirname } from 'node:path';
 import type { DataHost } from './data-host.ts';
 import { isDenied } from './local-data-host.ts';
 
-/** `openHelperHost` is called again after each change by this process, because such a host remembers what it has read. */
+/**
+ * `openHelperHost` is called again whenever this process has created a folder, because its result caches what it has
+ * read.
+ */
 export function openUnprivilegedDataHost(local: DataHost, openHelperHost: () => DataHost): DataHost {
   let helper = openHelperHost();
   const preferLocal = <T>(work: (host: DataHost) => Promise<T>): Promise<T> =>
     work(local).catch((error: unknown) => (isDenied(error) ? work(helper) : Promise.reject(error)));
-  // The folders around the data stay this user's.
+  // Parent folders are created without the helper where possible, so that they belong to this user and not to root.
   const ensureFolder: DataHost['ensureFolder'] = async (path, mode) => {
     await preferLocal((host) => host.ensureFolder(path, mode));
     helper = openHelperHost();

@@ -234,7 +234,9 @@ async function flushAndVerify(
 
 export const SETUID_LOSS = 'setuid and setgid bits of files';
 
-/** Both the archive API and a change of owners lose these. */
+/**
+ * Lists what is lost if the data is restored through the engine's archive API, or if its owners are changed afterwards.
+ */
 function listLosses({ holds }: TarSummary): string[] {
   return [
     ...(holds.setuid ? [SETUID_LOSS] : []),

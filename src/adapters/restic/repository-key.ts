@@ -10,7 +10,7 @@ import type { RepositoryFiles } from '../../ports/trees.ts';
 import { type CipherKey, decrypt, encrypt } from './cipher.ts';
 import { ID } from './repository-files.ts';
 
-/** Limits a key, a config, a snapshot or a lock. */
+/** The size limit for a key, a config, a snapshot or a lock. */
 export const MAX_SMALL_FILE_BYTES = 1024 * 1024;
 /** restic starts a new index at 50,000 blobs, which take about 8 MB. */
 const MAX_PLAIN_BYTES = 64 * 1024 * 1024;
@@ -31,7 +31,7 @@ export interface SnapshotFile {
   readonly atMs: number;
 }
 
-/** A snapshot's ID is the digest of its file, so the content never changes. */
+/** A cache that never goes stale, because a snapshot's ID is the digest of its file. */
 const snapshotsById = new Map<string, SnapshotFile>();
 
 export class RepositoryKey {
@@ -148,7 +148,7 @@ interface KeyFile {
 
 async function openKeyFile(files: RepositoryFiles): Promise<KeyFile> {
   const decode = (value: unknown, ...path: string[]): Buffer => Buffer.from(String(getAt(value, path)), 'base64');
-  // The quick key's file is the shortest.
+  // Shorter files are tried first, because the key that `useQuickKey` writes is the shortest and the fastest to open.
   for (const { name } of (await files.list('keys/')).toSorted((a, b) => a.sizeBytes - b.sizeBytes)) {
     const path = `keys/${name}`;
     const bytes = await files.read(path, 0, MAX_SMALL_FILE_BYTES);

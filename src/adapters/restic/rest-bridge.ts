@@ -15,11 +15,11 @@ import { ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './reposito
 
 const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?$/;
 const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
-/** Lets an upload fill a link with a long round trip. */
+/** The HTTP/2 window, which is large so that an upload can fill a link with a long round trip. */
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** Each stream may hold a file in memory. restic opens one for each connection, and one for its lock. */
 const MAX_STREAMS = 6;
-/** Holds nearly every pack. Memory that is not written to costs nothing. */
+/** Large enough for nearly every pack. The part of a buffer that is never written to costs no memory. */
 const PACK_BUFFER_BYTES = 32 * 1024 * 1024;
 
 type Request = IncomingMessage | Http2ServerRequest;
@@ -37,7 +37,10 @@ export class RestBridge {
   readonly #pending = new Set<Promise<Reply>>();
   #server: Server | null = null;
   #stream: Duplex | null = null;
-  /** Set for a helper container, whose `files` keep no pack's bytes after a write. */
+  /**
+   * Reusable buffers for uploads. Set only when serving a helper container, since `files` then keeps no pack's bytes
+   * after a write.
+   */
   #packBuffers: Buffer[] | null = null;
   #checksPacks = true;
   /** Aborts with the store's first error. restic must then be stopped, because it would retry for 15 minutes. */

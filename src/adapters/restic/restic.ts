@@ -383,7 +383,8 @@ export class Restic {
       ...(cacheDirectory === null ? {} : { RESTIC_CACHE_DIR: cacheDirectory }),
     });
     const flags = [
-      // Only Windlass serves such a repository. Its store has its own deadlines, and may have an upload limit.
+      // A repository without a password is always served by Windlass. restic's timeout for stuck requests is raised,
+      // because the store has its own deadlines, and an upload limit may slow it down.
       ...(passwordFile === null ? ['--insecure-no-password', '--stuck-request-timeout=24h'] : []),
       ...(cacheDirectory === null ? ['--no-cache'] : []),
     ];

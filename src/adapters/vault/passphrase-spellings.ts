@@ -1,15 +1,18 @@
-// Opens the recovery kits whose passphrase has invisible characters. Versions up to 0.3.0 locked a kit with all of its
-// passphrase file but the last line break.
+// Opens the recovery kits whose passphrase has invisible characters. Versions up to 0.3.0 encrypted a kit with the
+// whole content of the passphrase file, except for its last line break.
 import { createDecipheriv, scrypt } from 'node:crypto';
 import type { Identity } from 'age-encryption';
 
 const BYTE_ORDER_MARK = '\ufeff';
 const FILE_KEY_BYTES = 16;
 
-/** Nobody types a byte-order mark or the white space around a passphrase, because an editor does not show them. */
+/**
+ * Removes a byte-order mark and white space around a passphrase. An editor does not show them, so nobody would type
+ * them.
+ */
 export const keepVisible = (passphrase: string): string => passphrase.trim() || passphrase;
 
-/** Lists what common files hold for a visible passphrase, the most likely first. */
+/** Lists the passphrase with the invisible characters that editors commonly add to a file, the most likely first. */
 function listOtherSpellings(given: string): ReadonlySet<string> {
   const visible = keepVisible(given);
   const endings = ['', '\n', '\r\n', '\n\n', '\r\n\r\n'];

@@ -31,7 +31,10 @@ export const parseTreePath = (text: string): string => {
   return text.startsWith('/') && path !== '' ? `/${path}` : path;
 };
 
-/** A volume goes by its key, a dump by `SERVICE.sql`, and a folder or file by its path in the repository or on the host. */
+/**
+ * A volume is named by its key, a dump `SERVICE.sql`, and a folder or file by its path in the repository or on the
+ * host.
+ */
 export function listArchiveRoots({ payloads, files }: Pick<Manifest, 'payloads' | 'files'>): readonly ArchiveRoot[] {
   const toPath = (name: string): string =>
     parseTreePath(name.replace(/^\.generation-\d+\//, '').replace(/^\.windlass-host\//, '/')) || 'project:';

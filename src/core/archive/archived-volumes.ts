@@ -9,7 +9,7 @@ export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boole
 export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
   volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
 
-/** Such a boot starts every service, and stands in for every volume that has no payload. */
+/** Whether a restore first boots every service, which rebuilds each volume that the archive holds no data for. */
 export const hasFullFirstBoot = ({ boot, bootServices }: Manifest): boolean => boot.kind === 'double' && !bootServices;
 
 /** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */

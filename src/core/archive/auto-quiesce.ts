@@ -1,10 +1,13 @@
-// Tells how `quiesce: auto` went for the data of an archive.
+// Reports what `quiesce: auto` did in a backup: which data did not change, and which had its writers stopped.
 import type { Manifest } from './manifest.ts';
 
 /** A service chooses the names of its files, so an unusual one is quoted. */
 const formatPath = (path: string): string => (/^[\p{L}\p{N}._/@+=-]+$/u.test(path) ? path : JSON.stringify(path));
 
-/** Names the data that held still, and says of any other why its writers were stopped. */
+/**
+ * `still` names the data that did not change during the backup. `stops` says for other data why its writers were
+ * stopped.
+ */
 export function describeAutoQuiesce({ payloads }: Pick<Manifest, 'payloads'>): {
   readonly still: readonly string[];
   readonly stops: readonly string[];

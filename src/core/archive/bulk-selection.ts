@@ -1,5 +1,5 @@
-// Selects what a copy gets of the folders in `backup.bulk`: their databases, the marker files that applications look
-// for, and in a drill a sample of the other files. Its memory does not grow with the number of files.
+// Selects what a drill or rehearsal restores from the folders in `backup.bulk`: their databases, the marker files that
+// applications look for, and in a drill a sample of the other files. Memory use does not grow with the number of files.
 import { listParents, type PayloadPart, toPartPath } from './payload-part.ts';
 import type { TarEntry } from './tar-listing.ts';
 
@@ -14,14 +14,17 @@ export const BULK_LIMITS = {
 
 /** The files of SQLite, Redis, DuckDB, bbolt and H2. Windows leaves a Thumbs.db beside photos. */
 const DATABASE_FILE = /^(?!thumbs\.db$).*\.(?:db3?|s3db|sqlite3?|sqlitedb|rdb|aof|duckdb|bolt|boltdb)$/i;
-/** Such a file belongs to the database that has the rest of its name. */
+/** The suffix of a journal file, which belongs to the database file whose name lacks the suffix. */
 const JOURNAL_SUFFIX = /(?<=[^/])(?:-wal|-shm|-journal|\.wal)$/;
-/** Such a file makes its folder that of PostgreSQL, MySQL, MariaDB, MongoDB, LevelDB, RocksDB or Redis. */
+/** A file with such a name marks the data folder of PostgreSQL, MySQL, MariaDB, MongoDB, LevelDB, RocksDB or Redis. */
 const DATABASE_FOLDER_FILE = /^(?:PG_VERSION|ibdata1|aria_log_control|WiredTiger|MANIFEST-\d+|.+\.aof\.manifest)$/;
 /** A path that is not valid UTF-8, or very long, cannot be passed to restic as an argument. */
 const isNameable = (path: string): boolean => path.length <= 512 && path.isWellFormed() && !path.includes('\ufffd');
 
-/** The files whose position in the listing leaves this remainder. Each round of drills takes the next remainder. */
+/**
+ * Selects the files whose position in the listing, divided by `every`, leaves `remainder`. Each round of drills takes
+ * the next remainder.
+ */
 export interface Sample {
   readonly every: number;
   readonly remainder: number;
@@ -30,7 +33,8 @@ export interface Sample {
 /** Spreads the files over as many rounds as it takes to keep each within the limits. */
 export function planSample(entryCount: number, sizeBytes: number, round: number): Sample {
   const rounds = Math.ceil(Math.max(entryCount / BULK_LIMITS.sampleFiles, sizeBytes / BULK_LIMITS.sampleBytes));
-  // A few huge files get one round each. The root is an entry too.
+  // There are never more rounds than files, however large those are. The root folder counts as an entry, but is no
+  // file.
   const every = Math.max(1, Math.min(rounds, entryCount - 1));
   return { every, remainder: round % every };
 }
@@ -69,8 +73,8 @@ export class BulkSelector {
   }
 
   /**
-   * Null if the counts are exact. Otherwise an entry has shown that an earlier one is needed, and these paths let a
-   * second selector count it.
+   * Null if the counts are exact. Otherwise a file turned out to be needed after it had been passed over, such as a
+   * database that is listed before its journal. A second selector that starts with these paths gets exact counts.
    */
   get neededLate(): ReadonlySet<string> | null {
     return this.#isCounted || this.#needed.size > BULK_LIMITS.databases ? null : this.#needed;

@@ -1,5 +1,6 @@
-// Finds the archives that retention must keep because later ones have only dumps that were never replayed. Data alone
-// can make a dump of a proven schema fail, and nobody knows that before the next drill.
+// Finds the archives that retention must keep because the database dumps in all later ones have never been replayed.
+// New rows alone can make a replay fail, even with a schema that replayed before, and only the next drill would show
+// that.
 import type { Manifest } from './manifest.ts';
 
 type Backup = Pick<Manifest, 'madeAtMs' | 'payloads'> & { readonly id: string };
@@ -9,7 +10,10 @@ interface KnownDumps {
   readonly problem?: object;
 }
 
-/** `proofs` are by service. Returns the services for whose sake each archive is kept, by the archive's ID. */
+/**
+ * `proofs` says for each service which dumps were replayed. Maps the ID of each archive to keep to the services that
+ * need it.
+ */
 export function findLastGoodArchives(
   backups: readonly Backup[],
   proofs: ReadonlyMap<string, KnownDumps>,

@@ -101,7 +101,7 @@ const Payload = Type.Object(
   strict,
 );
 
-/** Its dump is the payload of kind `dump` that is named after the service. */
+/** A database server. Its dump is the payload of kind `dump` that is named after the service. */
 const DatabaseRecord = Type.Object(
   {
     service: Service,
@@ -250,7 +250,10 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
-  /** The one-shots that a rollback got past, because they refuse the archived data. They may fail in a restore too. */
+  /**
+   * The one-shots that failed in a rollback without stopping it, because they refuse the archived data. They may fail
+   * in a restore too.
+   */
   failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
   /** The first boot starts only these and their dependencies, and rebuilds no volume that lacks a payload. */
@@ -583,7 +586,9 @@ function findArchiveError(manifest: Manifest): string | null {
   return null;
 }
 
-/** An empty data directory must never be restored without its replay. */
+/**
+ * Checks that the dumps and databases match, because an empty data directory must never be restored without its dump.
+ */
 function findDumpError({ version, payloads, databases = [], bootServices, boot }: Manifest): string | null {
   const dumps = payloads.flatMap(({ kind, name }) => (kind === 'dump' ? name : []));
   const services = databases.map(({ service }) => service);

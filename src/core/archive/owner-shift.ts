@@ -1,4 +1,5 @@
-// Translates the owners of archived files between engines that remap users differently, so that containers see the same ones.
+// Translates the owners of archived files between engines with different userns-remap settings, so that containers see
+// the same owners after a restore.
 
 /** The host's IDs of root in a container, under userns-remap. The other IDs follow in order. */
 export interface OwnerBase {
@@ -26,7 +27,7 @@ export function planOwnerShifts(
   source: OwnerBase | null,
   target: OwnerBase | null,
 ): readonly OwnerShift[] {
-  // Earlier releases archived the host's IDs without recording their base.
+  // Earlier releases recorded no base. If the owners are in the target's range already, they need no shift.
   if (!source && target && KINDS.some((kind) => [...owners[kind]].some((id) => isInRange(id, target[kind])))) return [];
   return KINDS.flatMap((kind) => {
     const base = source?.[kind] ?? 0;
@@ -39,8 +40,8 @@ export function planOwnerShifts(
 }
 
 /**
- * Earlier releases read a folder of rootless Docker as `user`, who is root in its containers, and could restore it only if it had
- * no other owner.
+ * Plans the shift for a folder that an earlier release archived from rootless Docker. It recorded the host's `user` as
+ * the owner, who is root in the containers. It could restore such a folder only if no file had another owner.
  */
 export function planRootlessShifts(owners: Owners, user: OwnerBase | null): readonly OwnerShift[] {
   if (!user || [...owners.uid].some((id) => id !== user.uid)) return [];

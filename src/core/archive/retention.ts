@@ -30,7 +30,7 @@ export interface RetentionCandidate {
   readonly isDamaged?: boolean;
   /** What happened to the stack's data after this archive, if later ones lack it. */
   readonly loss?: string | undefined;
-  /** The databases that no later archive is known to restore. */
+  /** The databases for which this is the newest archive that is known to restore them. */
   readonly lastGoodOf?: readonly string[] | undefined;
 }
 

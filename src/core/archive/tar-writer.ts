@@ -24,7 +24,7 @@ export function encodeTarHeader(
   mode = 0o644,
   { uid = 0, gid = 0, prefix = '', linkTarget, format = 'ustar' }: HeaderOptions = {},
 ): Buffer {
-  // Only this call takes a small buffer from the shared pool.
+  // `allocUnsafe` takes a small buffer from Node's shared pool, which `Buffer.alloc` does not.
   const header = Buffer.allocUnsafe(BLOCK_BYTES).fill(0);
   const writeOctal = (value: number, offset: number, width: number): number =>
     header.write(value.toString(8).padStart(width - 1, '0'), offset, width, 'latin1');

@@ -1,4 +1,5 @@
-// Edits a model on its way back to Compose. The result loses Compose's spelling, so Windlass must never hash it.
+// Edits a resolved Compose project before it is handed back to Compose. The result is no longer formatted as Compose
+// prints it, so Windlass must never hash it.
 
 import type { Model } from '../state/desired.ts';
 import { type ComposeProject, parseEscapedProject } from './project.ts';

@@ -16,7 +16,7 @@ export interface ComposeProject extends Keys<'configs' | 'secrets', Named<Compos
   readonly volumes?: Named<ComposeResource | null>;
 }
 
-/** It names the keys that Windlass reads. The parsed object keeps all others. */
+/** Only the keys that Windlass reads are typed. The parsed object keeps all others too. */
 export interface ComposeService
   extends Keys<'image' | 'platform' | 'pull_policy' | 'container_name' | 'hostname' | 'user' | 'working_dir'>,
     Keys<'restart' | 'stop_signal' | 'stop_grace_period' | 'network_mode' | 'pid' | 'ipc' | 'userns_mode'>,

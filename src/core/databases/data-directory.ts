@@ -14,8 +14,8 @@ export const findHoldingMount = <Mount extends { readonly target: string }>(
     .at(-1);
 
 /**
- * Drops the globs of `backup.exclude` that reach into a folder which a replay fills. A restore would otherwise mix the
- * previous server's files into it. The root is ''.
+ * Drops the globs of `backup.exclude` that reach into one of the `folders` that the replay of a dump fills. A restore
+ * keeps excluded files, so it would mix the previous server's files into the new data. The root folder is ''.
  */
 export const withoutRebuiltPaths = (globs: readonly string[], folders: readonly string[] = []): readonly string[] =>
   globs.filter((glob) => {

@@ -1,4 +1,5 @@
-// Works out what the `dump` and `restore` jobs of a backup stand for, and whether a restore could bring any row back.
+// Works out which services and data the `dump` and `restore` jobs in a stack's backup settings cover, and finds
+// settings with which a restore could not bring the rows back.
 import { posix } from 'node:path';
 import type { ComposeProject } from '../compose/project.ts';
 import { parseJobMount } from '../hook/mount.ts';
@@ -24,7 +25,7 @@ export interface DumpJobProblem {
 }
 
 export interface DumpJobPlan<Item> {
-  /** What the first boot starts, besides dependencies. */
+  /** The services that a restore starts in order to replay the dump, not counting their dependencies. */
   readonly bootServices: readonly string[];
   /** The excluded storage that the restore jobs fill. */
   readonly rebuilt: readonly Item[];
@@ -43,7 +44,7 @@ export function planDumpJobs<Item extends Storage>(
   const quiesce = getQuiesceSettings(settings);
   const listJobs = (names: readonly string[] = []) => names.flatMap((name) => stack.jobs[name] ?? []);
   const running = Object.keys(quiesce).filter((service) => quiesce[service] === 'none');
-  // A job without a service that runs does not say which server it talks to.
+  // A job that names no service of the project may talk to any server that keeps running during the backup.
   const named = listJobs(restore ?? dump).flatMap(({ service }) =>
     service === undefined ? running : service in model.services ? service : [service, ...running],
   );

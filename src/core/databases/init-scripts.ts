@@ -9,8 +9,8 @@ const isElsewhere = ({ target = '' }: { readonly target?: string }): boolean =>
   !isWithin(posix.resolve('/', target), FOLDER);
 
 /**
- * The dump has all that the scripts once made, and a script that was added later may fail on an empty server. An empty
- * mount also hides the scripts that are part of the image.
+ * Mounts an empty folder over the init scripts, which also hides those that are part of the image. The dump has all
+ * that the scripts once made, and a script that was added later may fail on an empty server.
  */
 export function withoutInitScripts(service: ComposeService): ComposeService {
   // A server whose `--init-file` or password file is in that folder does not start without it.

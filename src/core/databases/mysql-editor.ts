@@ -5,13 +5,13 @@ const NAME = '`(?:[^`]|``)+`';
 const CREATE_TABLE = new RegExp(`^CREATE TABLE (?:IF NOT EXISTS )?(${NAME}) \\(\n(.*?)(\n\\).*)$`, 's');
 const COUNTER_COLUMN = new RegExp(`^  (${NAME}) [^']* AUTO_INCREMENT\\b`, 'm');
 const DUMP_MODE = "SQL_MODE='NO_AUTO_VALUE_ON_ZERO";
-/** Without it, a date such as February 31, which the source holds, would silently become 0000-00-00. */
+/** Without ALLOW_INVALID_DATES, a date such as February 31 in the dumped data would silently become 0000-00-00. */
 const REPLAY_MODE = `${DUMP_MODE},ALLOW_INVALID_DATES`;
 
 export class MysqlEditor implements DumpEditor {
   readonly #skipsFailed: boolean;
   readonly #keys: DeferredStatement[] = [];
-  /** They are added after all keys, because a foreign key needs the key of another table. */
+  /** Constraints are added after all keys, because a foreign key needs the key of another table. */
   readonly #constraints: DeferredStatement[] = [];
   #database = '';
 
@@ -25,7 +25,9 @@ export class MysqlEditor implements DumpEditor {
     return this.#skipsFailed ? this.#deferConstraints(statement) : statement;
   }
 
-  /** Keys and constraints are part of CREATE TABLE, where one that the rows violate would keep those rows out. */
+  /**
+   * Moves keys and constraints out of CREATE TABLE to add them later, so that rows which violate one are still loaded.
+   */
   #deferConstraints(statement: string): string {
     const [, table, body, options] = CREATE_TABLE.exec(statement) ?? [];
     if (!table || !body) return statement;

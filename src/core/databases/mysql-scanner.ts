@@ -11,7 +11,7 @@ const QUOTE = 0x27;
 const OPENING_PARENTHESIS = 0x28;
 const CLOSING_PARENTHESIS = 0x29;
 const COMMA = 0x2c;
-/** The two bytes of `-0`. A server reads that as the integer 0, although it stands for a DOUBLE. */
+/** The two bytes of `-0`. A server reads that as the integer 0, so `e0` is appended to keep the DOUBLE's sign. */
 const NEGATIVE_ZERO = 0x2d30;
 const SEMICOLON = 0x3b;
 const BACKSLASH = 0x5c;
@@ -20,7 +20,7 @@ export class MysqlScanner extends SqlScanner {
   #database = '';
   #table = '';
   #rows = 0;
-  /** The body of a trigger, routine or event has statements that are not the dump's. */
+  /** Set inside the body of a trigger, routine or event, whose statements must not be taken for those of the dump. */
   #isInRoutine = false;
   #isInString = false;
   /** Set if the last chunk ended with the backslash of an escape sequence. */

@@ -62,9 +62,10 @@ queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM
 printf '%s\n' "$queries" | sql
 `;
 
-// The tools dump each value as the text that a client sees, and have no option for the values that this text changes. So
-// the queries look for such a value. `find_changed` takes a condition that selects columns, and an expression that gives
-// the test of a column, in which `?` is its name. On a server that cannot cast to FLOAT, such a column alone counts.
+// Looks for values that a dump would change. The tools dump each value as the text that a client sees, which is not
+// always exact, and no option helps. `find_changed` takes a condition that selects columns, and an SQL expression that
+// builds the test for one column, with `?` for its name. If the server cannot cast to FLOAT, every FLOAT column counts
+// as changed.
 const inexact = String.raw`
 find_changed() {
   queries=$(sql -e "SET group_concat_max_len = 1048576;
@@ -118,8 +119,8 @@ databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
 }
 `;
 
-// The source has accepted every table and row, perhaps before a stricter setting or with a check turned off. Each kind
-// and version of server has only some of these settings.
+// Turns strict checks off for the replay. The dumped server accepted every table and row, perhaps before a setting
+// became stricter or while a check was off. Each kind and version of server has only some of these settings.
 const SESSION = `
 relaxed=$(sql -e "SHOW SESSION VARIABLES WHERE Variable_name IN ('innodb_strict_mode', 'check_constraint_checks',
   'max_statement_time', 'sql_require_primary_key', 'sql_generate_invisible_primary_key', 'restrict_fk_on_non_standard_key')")
@@ -129,8 +130,9 @@ if supports "$client" --print-query-on-error; then connection="$connection --ski
 execute() { sql --binary-mode --comments --init-command="$session" >/dev/null; }
 `;
 
-// Events would change rows before they are counted, and binary values are twice as long in a dump. Both settings end
-// with this run of the server. A failed statement is not printed, because it may hold data or a password.
+// The event scheduler is turned off, because events would change rows before they are counted. The packet limit is
+// raised, because binary values are twice as long in a dump. Both settings last until the server restarts. A failed
+// statement is not printed, because it may hold data or a password.
 const replay = String.raw`${SESSION}
 sql -e 'SET GLOBAL event_scheduler = OFF' 2>/dev/null || :
 sql -e 'SET GLOBAL max_allowed_packet = 1073741824, GLOBAL log_bin_trust_function_creators = 1'

@@ -7,7 +7,7 @@ import type { DeferredStatement, DumpEditor } from './recipe.ts';
 
 const END_OF_DATABASE = /^(?:\\connect |-- PostgreSQL database dump complete)/;
 const CREATE_TABLE = /^CREATE (?:UNLOGGED )?TABLE /;
-/** What the server derives from the rows, and the statements that fail without it. */
+/** Statements that build indexes, constraints and materialized views from the rows, and those that depend on them. */
 const DERIVED = new RegExp(
   `^(?:CREATE (?:UNIQUE )?INDEX|ALTER INDEX|COMMENT ON (?:INDEX|CONSTRAINT)|REFRESH MATERIALIZED VIEW|ALTER (?:TABLE|DOMAIN) (?:ONLY )?${QUALIFIED_NAME}\\s+(?:ADD CONSTRAINT|CLUSTER ON|REPLICA IDENTITY USING INDEX)) `,
 );

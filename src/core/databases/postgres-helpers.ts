@@ -2,7 +2,9 @@
 // The text has no backslash, because a dump may turn `standard_conforming_strings` off.
 import { FAILED_MARK } from './recipe.ts';
 
-/** No such schema exists. At the end of a function's search path, it says that the replay has set the path. */
+/**
+ * A schema that does not exist. It ends each search path that the replay sets, so that those can be reset afterwards.
+ */
 const MARK = 'windlass_replay';
 
 // A dump does not say which search path the application uses. The one that is configured for the function's owner, the
@@ -31,9 +33,9 @@ CREATE FUNCTION pg_temp.windlass_path() RETURNS text LANGUAGE sql SET search_pat
   SELECT pg_temp.windlass_path(datdba, 0) FROM pg_database WHERE datname = current_database()
 $$;`;
 
-// The path is set on the functions, because from version 17 on an index or a materialized view ignores the session's.
-// An SQL function that is not marked IMMUTABLE can be in an index only while the server can inline it, which a setting
-// prevents. So those functions get their path last.
+// The search path is set on each function, because from PostgreSQL 17 on, an index or a materialized view ignores that
+// of the session. An SQL function that is not marked IMMUTABLE can be in an index only while the server can inline it,
+// and a function with its own search path is never inlined. So those functions get their path last.
 const SET_PATHS = `
 CREATE FUNCTION pg_temp.windlass_set_paths(of_all boolean) RETURNS void LANGUAGE plpgsql SET search_path = '' AS $$
 DECLARE found_group record; routine regprocedure;
@@ -52,8 +54,8 @@ BEGIN
   END LOOP;
 END $$;`;
 
-// Parallel workers share their memory through /dev/shm, of which a container has 64 MiB by default. So the second try
-// does without them. It also has a search path, for the functions that have none of their own yet.
+// A statement that fails is tried again without parallel workers, which share their memory through /dev/shm, of which a
+// container has 64 MiB by default. The second try also sets a search path, for the functions that have none yet.
 const RUN = `
 CREATE FUNCTION pg_temp.windlass_run_alone(command text) RETURNS void LANGUAGE plpgsql
 SET search_path = '' SET max_parallel_maintenance_workers = 0 SET max_parallel_workers_per_gather = 0 AS $$
@@ -104,8 +106,8 @@ BEGIN
   END LOOP;
 END $$;`;
 
-// A dump does not know that one materialized view reads another through a function, so those that failed are refreshed
-// again for as long as that helps.
+// Ends the replay of a database. Materialized views that failed are refreshed again for as long as that helps, because
+// a dump does not know that one view reads another through a function.
 const FINISH = `
 CREATE FUNCTION pg_temp.windlass_finish(skips_failed boolean) RETURNS void LANGUAGE plpgsql SET search_path = '' AS $$
 DECLARE entry record; failures bigint;

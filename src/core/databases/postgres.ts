@@ -4,8 +4,8 @@ import { PostgresScanner } from './postgres-scanner.ts';
 import type { Recipe } from './recipe.ts';
 import { PostgresDigester } from './schema-digest.ts';
 
-// The server's own file has the port and the socket, wherever they were configured. The tools run as the owner of the
-// data, which `peer` authentication needs, and whose ID differs between Debian and Alpine.
+// The port and the socket are read from postmaster.pid, which has them wherever they were configured. The tools run as
+// the owner of the data, which `peer` authentication needs, and whose ID differs between Debian and Alpine.
 const prelude = String.raw`
 PGUSER=$(setting POSTGRES_USER)
 [ -n "$PGUSER" ] || PGUSER=postgres
@@ -62,8 +62,9 @@ while read -r address names; do
 done </etc/hosts
 `;
 
-// A partition counts as its root, because a replay may route its rows to another partition. To plan a count, the
-// server reads the functions in the table's indexes, which may need a search path. The first row sets one.
+// A partition's rows count for the partitioned table, because a replay may route them to another partition. To plan a
+// count, the server reads the functions in the table's indexes, which may need a search path. The first generated
+// statement sets one.
 const tables = String.raw`
 rows="'0'"
 [ "$*" != count ] || rows="format('count(*) FROM ONLY %s', c.oid::regclass)"
@@ -90,8 +91,8 @@ WHERE c.relkind = 'r' \gexec"
 const dump = '$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000';
 
 // The loop edits the part of the dump that precedes the databases: the connected role can be neither dropped nor
-// created, and needs its password before the next connection. It keeps the number of lines, by which an error names its
-// statement. ANALYZE evaluates the expressions of indexes and may fail, which costs only statistics.
+// created, and needs its password before the next connection. The number of lines stays the same, because psql reports
+// an error by its line. ANALYZE evaluates the expressions of indexes and may fail, which costs only statistics.
 const replay = String.raw`
 PGOPTIONS="$PGOPTIONS -c synchronous_commit=off -c default_transaction_read_only=off -c array_nulls=on"
 sql <<'SQL'

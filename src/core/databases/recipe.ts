@@ -13,7 +13,9 @@ export interface DumpListener {
   /** The text holds one byte per character. A comment, a blank line and the words before rows also count as statements. */
   onStatement(text: string): void;
   onRows?(bytes: Buffer): void;
-  /** The rows need this text, which is not in the dump, at the point that they have reached. */
+  /**
+   * Asks for text to be inserted at the current position in the rows, without which a value would be read back changed.
+   */
   onMissingText?(text: string): void;
 }
 
@@ -39,7 +41,7 @@ export interface DeferredStatement {
   readonly script: string;
 }
 
-/** A server prints this word for each statement that the replay went past, followed by a description in hex. */
+/** The replay prints this word for each statement that failed without ending it, followed by a description in hex. */
 export const FAILED_MARK = 'windlass-failed';
 
 /** Counts the rows of a dump while it passes. */

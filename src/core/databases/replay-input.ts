@@ -4,11 +4,14 @@ import type { DumpEditor, DumpScanner, Recipe, SchemaDigester } from './recipe.t
 import { LINE_FEED } from './sql-scanner.ts';
 import { decodeTableName } from './tables.ts';
 
-/** Far more than can be on their way to the server when one fails. */
+/** Far more statements than can be on their way to the server at the moment when one fails. */
 const REMEMBERED_STATEMENTS = 100_000;
 const MAX_DESCRIPTION = 300;
 
-/** Ends before the first string, which may be a password. `statement` holds one byte per character. */
+/**
+ * Returns the start of a statement, cut before its first string, which may be a password. `statement` holds one byte
+ * per character.
+ */
 export function describeStatement(statement: string): string {
   const [start = ''] = statement.slice(0, MAX_DESCRIPTION).split(/'| VALUES\s*\(/, 1);
   const text = decodeTableName(Buffer.from(start, 'latin1')).replace(/\s+/g, ' ').trim();

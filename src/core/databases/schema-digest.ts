@@ -1,5 +1,5 @@
-// Digests the definitions in a dump. Two dumps with one digest differ only in what ordinary use changes, so the replay of
-// one speaks for the other.
+// Digests the definitions in a dump. Two dumps with the same digest differ only in what ordinary use changes, such as
+// rows and counters, so a successful replay of one is evidence that the other can be replayed too.
 import { createHash } from 'node:crypto';
 import { QUALIFIED_NAME } from './postgres-scanner.ts';
 import type { SchemaDigester } from './recipe.ts';

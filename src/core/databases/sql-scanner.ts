@@ -15,7 +15,7 @@ export abstract class SqlScanner implements DumpScanner {
   #line = '';
   #isComplete = false;
   protected isInRows = false;
-  /** `readRows` sets it, and returns, where a value needs more text to be read back as it was. */
+  /** `readRows` sets this and returns early if text must be inserted so that a value is read back unchanged. */
   protected missingText = '';
 
   constructor(listener: DumpListener = { onStatement() {} }) {

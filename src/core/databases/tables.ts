@@ -72,8 +72,10 @@ export const describeTables = (tables: readonly TableRows[]): string =>
   )} in ${plural(tables.length, 'table')}`;
 
 /**
- * On the same files, only a migration can have changed the tables. On other files, any missing row means that the server
- * started afresh, even if a migration has created its tables again. `hasSameFiles` is null if that is unknown.
+ * Compares a database's tables before and after an update. `isEmpty` means that the server seems to have started
+ * without its data. If it runs on the same files, lost tables are put down to a migration unless none is left. On other
+ * files, any missing row counts, even if a migration has created the tables again. `hasSameFiles` is null if that is
+ * unknown.
  */
 export function judgeUpdate(
   before: readonly TableRows[],

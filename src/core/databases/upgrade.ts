@@ -1,4 +1,5 @@
-// What the hold and the request of a major upgrade of PostgreSQL have in common: versions, mounts and the command.
+// Handles the versions, mounts and command line of a major upgrade of PostgreSQL. Both the check that holds such a
+// commit and the request that performs the upgrade use them.
 import { posix } from 'node:path';
 import type { ServiceMount } from '../compose/project.ts';
 import { getRepository } from '../images/pins.ts';
@@ -16,7 +17,10 @@ export function parseMajor(text: string | null | undefined): number | null {
   return major === undefined ? null : Number(major);
 }
 
-/** For an image that cannot be inspected. It knows tags such as `postgres:16-alpine` and `pgvector:0.8.0-pg16`. */
+/**
+ * Guesses the major version from a tag such as `postgres:16-alpine` or `pgvector:0.8.0-pg16`, if the image cannot be
+ * inspected.
+ */
 export function readTagMajor(reference: string): number | null {
   const [, tag = ''] = /:([^:/]+)$/.exec(dropDigest(reference)) ?? [];
   const startsWithVersion = /(?:^|\/)(?:postgres(?:ql)?|postgis)$/.test(getRepository(reference));
@@ -32,7 +36,10 @@ export const formatExactImage = ({ reference, id, digest }: ImagePin): string =>
 export const isDataMount = ({ type, source, read_only }: ServiceMount): boolean =>
   (type === 'volume' || type === 'bind') && source !== '' && !read_only;
 
-/** Spells a mount as the Compose file does, so that the signer's machine and the controller agree. `tree` is the stack's. */
+/**
+ * Spells a mount as the Compose file does, so that the signer's machine and the controller agree. `tree` is the folder
+ * that holds the stack's files from git.
+ */
 export function formatMount({ source, target }: ServiceMount, { projectDir, overlay }: Desired, tree: string): string {
   const isInOverlay = overlay?.paths.some((path) => posix.join(overlay.directory, path) === source);
   const base =

@@ -16,8 +16,9 @@ import type { Database } from './recipe.ts';
 const FIRST_SECOND = Date.UTC(2025, 0, 1) / 1_000;
 
 /**
- * Names a segment after all that any earlier server of the database has written, without asking the archive. The middle
- * part of a name counts 4 GiB of log, and here it counts seconds, which no server keeps up with.
+ * Returns a segment name later than any that an earlier server of the database has written, without asking the archive.
+ * The middle part of a name normally grows by one for each 4 GiB of log. Here it is the seconds since 2025, and no
+ * server writes 4 GiB a second.
  */
 export function nameNextSegment(nowMs: number): string {
   const number = Math.max(1, Math.floor(nowMs / 1_000) - FIRST_SECOND);
@@ -41,8 +42,9 @@ grep -qsiE 'archive[_-](command|library)|config[_-]file' postmaster.opts ||
 stat -c %u:%g .`;
 
 /**
- * Runs as that owner, with the name of the next segment as a second argument. Without --force, pg_resetwal refuses files that
- * need a crash recovery, which a server in single-user mode then runs.
+ * Moves a stopped server's log on to the segment in the second argument. It runs as the owner that FIND_ARCHIVING_OWNER
+ * prints. Without --force, pg_resetwal refuses files that need crash recovery, so a server in single-user mode recovers
+ * them.
  */
 export const ADVANCE_LOG = `${FIND_DIRECTORY}
 command -v pg_resetwal >/dev/null || { echo 'the image has no pg_resetwal' >&2; exit 127; }
@@ -55,8 +57,8 @@ pg_resetwal -l "$2" "$directory" 2>/dev/null || {
 const isServerCommand = ([first = '']: readonly string[]): boolean => /^(?:(?:.*\/)?postgres$|-)/.test(first);
 
 /**
- * Turns archiving off in the model of a first boot, which may reach the live server's archive by a shared mount or the
- * network. Returns null if no command can turn it on.
+ * Turns archiving off in the Compose project of a server that is started to receive a dump. That server could reach the
+ * live server's log archive through a shared mount or the network. Returns null if no command can turn archiving on.
  */
 export function withoutLogArchiving(text: string, databases: readonly Database[]): string | null {
   const servers = databases.flatMap(({ kind, service }) => (kind === 'postgres' ? service : []));

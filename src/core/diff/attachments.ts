@@ -36,7 +36,10 @@ export const hasFixedMacAddress = (desired: Desired, service: DesiredService, ne
 const findKey = ({ networks }: Desired, network: string): string | undefined =>
   networks.find(({ name }) => name === network)?.key;
 
-/** An IPv6 address has many spellings, and an unknown one has none to compare. For those, any fixed one of the family counts. */
+/**
+ * Lists the service's fixed addresses that the container lacks. An IPv6 address has many spellings, and a masked one
+ * cannot be compared, so for those any fixed address of the same family will do.
+ */
 function listLostAddresses(
   desired: Desired,
   service: DesiredService,

@@ -23,7 +23,7 @@ export interface DiffInput {
   readonly attempted: boolean;
   /** An unfinished deploy of another desired state has changed containers, and this diff undoes it. */
   readonly isReverting?: boolean;
-  /** The one-shots whose failure a rollback has got past. They are not started again. */
+  /** The one-shots that failed in a rollback without stopping it. They are not started again. */
   readonly failedOneShots?: readonly string[] | undefined;
   /** All services of the Compose files, including those whose profile is not enabled. */
   readonly declaredServices?: readonly string[] | undefined;

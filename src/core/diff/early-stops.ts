@@ -19,7 +19,7 @@ export function describeEarlyStops(input: DiffInput, diff: StackDiff): StackDiff
     const isRemoved = change.repair === 'remove' && applied !== null;
     const definition = (isRemoved ? applied.desired : desired).services.find(({ name }) => name === service);
     if (!definition || isOneShot(applied, definition)) return [];
-    // A renamed service waits, and opts out, under its new name.
+    // A renamed service has its `depends_on`, and any setting that exempts it from early stops, under its new name.
     const names = isRemoved ? listSuccessors(applied.desired, desired, index, service) : [service];
     const awaited = [
       ...names.flatMap((name) => listAwaitedOneShots(desired, name)),

@@ -55,7 +55,7 @@ function describeWork(action: HookAction): { readonly command: readonly string[]
   return { command: [...(entrypoint ?? []), ...(work.command ?? [])], input: [work.service, work.environment] };
 }
 
-/** Lists the files whose change corrects the action. */
+/** Lists the files that the action's command names, since a change to one of them may fix the action. */
 export const listActionScripts = (action: HookAction, files: readonly TreeEntry[]): readonly TreeEntry[] =>
   listNamedFiles(describeWork(action)?.command ?? [], files);
 

@@ -28,8 +28,8 @@ function isUnchanged(deployed: Desired, after: DesiredService): boolean {
 }
 
 /**
- * Lists the one-shots whose failure a rollback has got past, in the unfinished deploy or in the applied one. They count
- * as completed until something makes them run again.
+ * Lists the one-shots that failed in a rollback without stopping it, in the unfinished deploy or in the applied one.
+ * They count as completed until something makes them run again.
  */
 export function listFailedOneShots(
   { applied, desired, images, isReverting }: Pick<DiffInput, 'applied' | 'desired' | 'images' | 'isReverting'>,

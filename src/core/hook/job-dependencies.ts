@@ -1,4 +1,5 @@
-// Decides, for any runtime, which services a job of a deploy's pre phase needs, and which of them may start early.
+// Decides which services a `pre_deploy` job needs, and which of them may be started before the deploy. It serves both
+// Compose and Swarm.
 import type { ComposeProject } from '../compose/project.ts';
 import type { Change } from '../diff/change.ts';
 import { listProjectContainers } from '../diff/containers.ts';
@@ -52,16 +53,16 @@ export function listRemainingActions({ actions }: HookState, action: HookAction)
   return all.slice(all.findIndex(({ id }) => id === action.id));
 }
 
-/** Returns the reason why a dependency that is down must stay so, or null. */
+/** Returns the reason why a dependency that is down must not be started for the job, or null if it may be. */
 export function findStartObstacle(facts: DependencyFacts, name: string): string | null {
   const { desired, applied, index, changes, state } = facts;
   const scaledDown = Object.entries(state.captured).flatMap(([service, { aim }]) => (aim === 0 ? service : []));
-  // A command can stop a server too.
+  // An earlier action of the hook may have stopped the server on purpose, through a command.
   const hasRunCommand = state.records.some(({ kind }) => kind === 'job' || kind === 'exec' || kind === 'http');
   if (scaledDown.includes(name) || (hasRunCommand && state.services?.working.includes(name)))
     return 'it stopped during this phase';
   const remaining = listRemainingActions(state, facts.action);
-  // Scaling the predecessor back would start it beside its successor.
+  // The service may be a renamed one. If the hook scales its old name back up, both would run on the same data.
   const predecessor = flattenActions(state.actions)
     .flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []))
     .find((service) => applied && listSuccessors(applied.desired, desired, index, service).includes(name));
@@ -86,7 +87,9 @@ export function findStartObstacle(facts: DependencyFacts, name: string): string 
   return null;
 }
 
-/** A client shares such a folder in order to connect, and prepares nothing in it. */
+/**
+ * A job mounts a server's socket folder only in order to connect, so sharing one does not count as writing to its data.
+ */
 const SOCKET_FOLDER = /^(?:\/var)?\/run\/(?:postgresql|mysqld|redis|valkey)$/;
 
 function listJobUses(

@@ -5,7 +5,7 @@ import type { Desired } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { ContainerJob } from './job.ts';
 
-/** The job joins the network, where the names resolve to the container for the job alone. */
+/** The job joins `network`, and `names` resolve to `container` only inside the job. */
 export interface JobLink {
   readonly network: string;
   readonly container: string;

@@ -1,4 +1,5 @@
-// Decides which services a pre phase leaves scaled down, so that their old version never sees the migrated data.
+// Decides which services stay scaled down between a `pre_deploy` hook and the deploy, so that their old version never
+// sees the migrated data.
 import { flattenActions, type HookAction } from './action.ts';
 import type { HookState } from './run-state.ts';
 

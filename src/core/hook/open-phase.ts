@@ -1,4 +1,5 @@
-// Decides what remains of a post phase whose operation has failed: the actions with `always`, and the skipped ones.
+// Decides what to do with a post hook, such as `post_backup`, after its operation has failed: which actions with
+// `always` must still run, and which actions are skipped.
 import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
 import { flattenActions, type HookAction } from './action.ts';
 import type { HookState } from './run-state.ts';
@@ -25,7 +26,10 @@ export function withResults(open: OpenPhase, { records, outputs }: HookState): O
   return { ...open, results: { ...open.results, ...Object.fromEntries(results) }, outputs };
 }
 
-/** Selects the `always` actions that have yet to succeed, with each `if` around them. No failure ends this sequence. */
+/**
+ * Selects the `always` actions that have yet to succeed, with each `if` around them. If one fails, the others still
+ * run.
+ */
 export function selectAlwaysActions(actions: readonly HookAction[], open: OpenPhase): readonly HookAction[] {
   return actions.flatMap((action): HookAction[] => {
     if (action.kind !== 'if')

@@ -5,7 +5,7 @@ import { asFirstReleased } from '../spec/former-apps.ts';
 import { isStandalone } from '../spec/kinds/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 
-/** A bundled app keeps the job that replays the archives of its first release. */
+/** The jobs of an app's first release count too, because a bundled app keeps the job that replays those archives. */
 export function isReplayJob({ layout, backup }: LoadedStack, job: string): boolean {
   const apps = layout.kind === 'app' ? [layout.app, asFirstReleased(layout.app)] : [];
   return [backup, ...apps.map((app) => readAppBackup(app)?.value)].some((settings) => settings?.restore?.includes(job));

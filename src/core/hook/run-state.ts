@@ -88,11 +88,11 @@ export interface UnrestoredService {
 
 /** What the pre phase of a deploy knows about the stack's services. */
 export interface DeployServices {
-  /** Those that the deploy replaces or removes. */
+  /** The services that the deploy replaces or removes. */
   readonly replaced: readonly string[];
-  /** Those that worked when the phase began. */
+  /** The services that worked when the phase began. */
   readonly working: readonly string[];
-  /** Those that were brought up for a job, successfully or not. */
+  /** The services that were brought up for a job, successfully or not. */
   readonly started: readonly string[];
 }
 

@@ -28,7 +28,7 @@ export function classifyDeploy({
   startedAs,
   unfinished,
 }: DeployFacts): DeployOperation | 'heal' {
-  // A rollback takes over from a revert in git that got stuck on the way to the same version.
+  // A revert in git may have got stuck on its way to the same version. The rollback then replaces that update.
   if (isRollback && startedAs === 'update') return 'rollback';
   // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
   // unchanged.

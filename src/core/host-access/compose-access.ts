@@ -62,7 +62,7 @@ function checkDevice(device: unknown): Reach {
   return { kind: 'device', description: `uses the device ${asFields(device).source ?? device}`, needs };
 }
 
-/** Another driver, such as `cdi`, can hand out any device. */
+/** Only NVIDIA's driver counts as a GPU, because another one, such as `cdi`, can hand out any device. */
 function checkDeviceRequests(
   requests: unknown,
   description: string,

@@ -1,4 +1,4 @@
-// `hostAccess.grants`: the single things of the host that a confined stack may use.
+// Parses and matches `hostAccess.grants`: the paths, devices and other parts of the host that a confined stack may use.
 import { posix } from 'node:path';
 
 const GRANT_KINDS = ['paths', 'devices', 'capabilities', 'namespaces', 'volumes'] as const;
@@ -19,7 +19,8 @@ export function parseGrant(kind: GrantKind, text: string): Grant {
   if (kind === 'capabilities') return { kind, name: text.toUpperCase().replace(/^CAP_/, ''), mode: '' };
   if (kind !== 'paths' && kind !== 'devices') return { kind, name: text, mode: '' };
   const [, name = text, mode = kind === 'paths' ? 'rw' : 'rwm'] = /^(.*):(ro|[rwm]+)$/s.exec(text) ?? [];
-  // After a link, `..` leads elsewhere than it seems to. Such a path stays as it is, and the schema grants none.
+  // A path with `..` is not normalized, because after a symlink `..` leads elsewhere than it seems to. Such a path
+  // matches no grant, since the schema allows none with `..`.
   const isPlain = name.startsWith('/') && !name.split('/').includes('..');
   return { kind, name: isPlain ? posix.resolve(name) : name, mode: mode === 'ro' ? 'r' : mode };
 }
@@ -30,7 +31,7 @@ export const parseGrants = (written: WrittenGrants): readonly Grant[] =>
 export const formatGrant = ({ kind, name, mode }: Grant): string =>
   mode === '' || mode === 'rwm' ? name : `${name}:${kind === 'paths' && mode === 'r' ? 'ro' : mode}`;
 
-/** A path does not admit those below it, because any of them may be a link. */
+/** The grant of a path does not cover the paths below it, because any of those may be a symlink. */
 export const isGranted = (grants: readonly Grant[], needed: Grant | undefined): boolean =>
   grants.some(
     ({ kind, name, mode }) =>

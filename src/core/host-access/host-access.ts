@@ -13,7 +13,7 @@ export interface HostAccess {
   readonly description: string;
   /** The Compose key, such as `services.web.privileged`. Empty for a job. */
   readonly key: readonly string[];
-  /** The grant that admits it. Absent if only `allow` does. */
+  /** The entry of `hostAccess.grants` that permits this access. Absent if only `hostAccess.allow` can. */
   readonly needs?: Grant | undefined;
 }
 

@@ -6,7 +6,7 @@ import { type Grant, parseGrants, type WrittenGrants } from './grants.ts';
 export interface HostAccessPolicy {
   /** Names, which apply on every node, and NAME@NODE. */
   readonly allow: readonly string[];
-  /** By the same kind of name. */
+  /** By stack, named as in `allow`. */
   readonly grants?: Readonly<Record<string, WrittenGrants>> | undefined;
   /** windlass.yaml, and the absolute paths of the keys, credentials and stores that it names. */
   readonly controllerPaths: readonly string[];

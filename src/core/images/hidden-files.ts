@@ -11,7 +11,7 @@ export interface FileDigest {
 /** By absolute path in the container. */
 export type FileDigests = ReadonlyMap<string, FileDigest>;
 
-/** Each of these files costs a call to the engine. */
+/** The most files to compare, since each costs a call to the engine. */
 const MAX_COMPARED = 20;
 /** Placeholders, and the files that `useradd` puts into a home folder, which is often a server's data folder. */
 const INCIDENTAL = ['.gitkeep', '.keep', '.gitignore', '.bashrc', '.bash_logout', '.bash_profile', '.profile'];

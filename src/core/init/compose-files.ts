@@ -50,7 +50,8 @@ export class ComposeFiles {
 
   constructor(checkout: Checkout, paths: Iterable<string>) {
     this.checkout = checkout;
-    // The scripts and settings of another repository say nothing about this fleet.
+    // Only Compose and `.env` files are taken from a submodule, whose scripts and settings say nothing about this
+    // fleet.
     const pinned = checkout.submoduleFiles?.filter(
       (path) => basename(path) === '.env' || COMPOSE_LIKE.test(basename(path)),
     );

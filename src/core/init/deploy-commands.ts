@@ -9,7 +9,7 @@ const SCRIPT = /^(?:Makefile|[Jj]ustfile|Taskfile\.ya?ml|\.gitlab-ci\.yml)$|\.(?
 const WORKFLOW = /^\.(?:github|gitea|forgejo)\/workflows\/[^/]+\.ya?ml$/;
 const README = /^readme(?:\.md)?$/i;
 const ASSIGNMENT = /^[ \t]*(?:(?:export|local|readonly) )?(\w+) ?:?=(.*)$/gm;
-/** Those of shells, make, workflows, task runners and `find -exec`. */
+/** Matches the variables and substitutions of shells, make, CI workflows, task runners and `find -exec`. */
 const EXPANSION = /\$?\{\{[^{}\n]*\}\}|\${1,2}(?:\{[^{}\n]*\}|\([^()\n]*\)|\w+|[@*<])|\{\}/g;
 const COMMANDS = {
   swarm: { pattern: /\bstack[ \t]+(?:deploy|up)[ \t]+([^\n;&|#`>]*)/g, fileFlags: ['-c', '--compose-file'] },
@@ -21,9 +21,9 @@ export interface DeployCommand {
   readonly source: string;
   /** False for a README, which may only describe an alternative. */
   readonly isScript: boolean;
-  /** Empty if the script chooses them when it runs. */
+  /** The Compose files that the command names. Empty if the script chooses them when it runs. */
   readonly files: readonly string[];
-  /** The files that such a script may choose. */
+  /** If `files` is empty, the files that the script may choose. */
   readonly candidates?: readonly string[];
   /** The name of a Swarm stack, which its files do not hold. Null if it comes from a variable or is a placeholder. */
   readonly name: string | null;

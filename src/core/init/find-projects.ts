@@ -65,7 +65,10 @@ export function findProjects(
   };
 }
 
-/** A submodule holds at most one project, at its top, and none if the fleet's own files use it. The engine can show others. */
+/**
+ * Lists the Compose files in submodules that are no projects of this fleet. A submodule holds at most one project, at
+ * its top, and none if the fleet's own files use it. The projects that run on the engine can reveal others.
+ */
 function listForeignFiles(compose: ComposeFiles, paths: readonly string[], declared: readonly Project[]): string[] {
   const referenced = paths
     .filter((file) => !compose.findSubmodule(file))

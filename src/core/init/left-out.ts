@@ -5,7 +5,7 @@ import type { ComposeFiles } from './compose-files.ts';
 import type { Project } from './project.ts';
 import { isCentralDocument } from './stack-documents.ts';
 
-/** It names files and not their folders, so that a project which is added beside them is still reported. */
+/** Lists files and not their folders, so that the loader still warns about a project that is added beside them. */
 export function listLeftOut(
   compose: ComposeFiles,
   projects: readonly Project[],

@@ -86,8 +86,9 @@ export function mayRun(
 }
 
 /**
- * A project that has other services too cannot be suspended, so its managers get no replicas. A deployer that was not
- * stopped stays, because it is often kept as a viewer.
+ * Switches off the other deploy and update tools in a project. A project that has other services too cannot be
+ * suspended, so those tools get no replicas. A deployer that was not stopped stays, because it is often kept as a
+ * viewer.
  */
 export function switchOffManagers(compose: ComposeFiles, project: Project, surveys: readonly EngineSurvey[]): Project {
   const { managers, isDedicated } = findDeclaredManagers(compose, project);

@@ -87,7 +87,10 @@ export function markSwarmProjects(
   return { projects, skipped: [...found.skipped, ...overrides] };
 }
 
-/** Under the wrong runtime a second copy would start, so a project that a loop may deploy waits for the operator. */
+/**
+ * Suspends a project that a script may deploy to Swarm, until the operator has checked its `runtime`. Under the wrong
+ * runtime, a second copy of it would start.
+ */
 function suspendIfCandidate(compose: ComposeFiles, project: Project, commands: readonly DeployCommand[]): Project {
   const [main = ''] = project.files;
   const loop = commands.find(({ candidates }) => candidates?.includes(main));

@@ -59,7 +59,7 @@ export function findStackFinding(
     return describeRecovery(stack, end ? 'rollback ended' : 'recovered', { ...ready, message }, open, EVENT_DELAY_MS);
   }
   if (!ready || !isFailure(ready) || SHARED_REASONS.includes(ready.reason)) return null;
-  // As a stage, it also reaches those who know of the failed deploy or of an earlier rollback.
+  // A new stage is announced even to receivers who were told of the failed deploy or of an earlier rollback.
   if (ready.reason === 'RollbackFailed')
     return {
       ...describeFailure(stack, 'rollback failed', ready),
@@ -68,7 +68,7 @@ export function findStackFinding(
   if (ready.reason === 'RolledBack') {
     const finding = describeFailure(stack, 'rolled back', ready);
     const requestedAtMs = readRollbackRequest();
-    // As a stage, it also reaches those who know of the failed deploy.
+    // A new stage is announced even to receivers who were told of the failed deploy.
     if (requestedAtMs !== undefined)
       return { ...finding, content: { ...finding.content, level: 'warning' }, stage: `rollback ${requestedAtMs}` };
     // After a resume, Ready keeps the reason until the deploy has ended.

@@ -5,7 +5,7 @@ interface ListedBackup {
   readonly madeAtMs: number;
 }
 
-/** A later backup would already lack what was deleted since. */
+/** Returns the last backup up to that time. A later one may be closer, but would lack what was deleted in between. */
 export const findBackupBefore = <Backup extends ListedBackup>(
   backups: readonly Backup[],
   atMs: number,

@@ -12,7 +12,10 @@ export interface ClientCommand {
 
 export interface ClientInput {
   readonly environment: Readonly<Record<string, string | null>>;
-  /** A name that the output would mask is read in the container too. */
+  /**
+   * Whether the output would mask this user or database name. The command then reads it from its variable, like a
+   * password.
+   */
   isSecret(value: string): boolean;
 }
 
@@ -29,7 +32,10 @@ const IMAGES: Readonly<Record<DatabaseKind, RegExp>> = {
   mysql: /^(?:mysql|percona)(?:-server)?$/,
 };
 
-/** A client needs less than a dump does, so this also accepts the images that `protect` does not declare. */
+/**
+ * Guesses the kind of database from the image. It accepts more images than `protect` does, since a client needs less
+ * than a dump.
+ */
 export const guessClientKind = (image: string): DatabaseKind | undefined =>
   (Object.keys(IMAGES) as DatabaseKind[]).find((kind) => IMAGES[kind].test(getImageName(image)));
 

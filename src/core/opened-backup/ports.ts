@@ -1,4 +1,4 @@
-// Decides which ports of an opened backup get an address on loopback.
+// Decides which ports of the stack that `windlass backups open` starts are forwarded to loopback.
 import type { ComposeProject } from '../compose/project.ts';
 import { Fault } from '../fault.ts';
 import { formatNameList } from '../spec/suggest.ts';

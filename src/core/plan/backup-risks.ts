@@ -94,7 +94,7 @@ export function listBackupRisks(before: BackedUpStack, after: BackedUpStack, tre
   const [old, next] = [readBackupSettings(before.stack), readBackupSettings(after.stack)];
   const covered = listCoverage(before, treeDir);
   const countHooks = ({ stack }: BackedUpStack): number => stack.hooks['pre_backup']?.length ?? 0;
-  // The settings that come with a first schedule say what the new backups hold, and for how long.
+  // Nothing counts as a loss if the change adds the first schedule, since its settings only shape the new backups.
   const isFirstSchedule = old.schedule === undefined && next.schedule !== undefined;
   const uncovered = [...listCoverage(after, treeDir)].flatMap(([mount, isIncluded]) =>
     covered.get(mount) && !isIncluded ? `${mount} is no longer backed up` : [],

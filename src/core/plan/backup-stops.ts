@@ -1,4 +1,4 @@
-// Words which services a backup stops, for plans and pull requests.
+// Describes which services a backup stops, for plans and pull requests.
 
 /** Returns a phrase such as `stops db, web (only if its data changes)`. */
 export const formatBackupStops = (stops: readonly string[], mayKeepRunning: readonly string[] = []): string =>

@@ -26,7 +26,10 @@ export interface RecordedNetwork {
 }
 
 const SPEC_FIELDS = ['Driver', 'Scope', 'Internal', 'Attachable', 'EnableIPv6', 'IPAM', 'Labels'];
-/** The cluster assigns it, and another network may have it by then. */
+/**
+ * Swarm assigns this option itself. It is not recorded, because another network may have the same ID by the time of a
+ * restore.
+ */
 const ASSIGNED_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
 
 /** Returns undefined for a network that Docker or a stack creates, or that gets its settings from another one. */

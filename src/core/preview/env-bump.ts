@@ -1,5 +1,5 @@
-// Recognises an image bump that is made in an env file. The texts must allow nothing else before Compose may resolve the
-// change with real secrets, and the resolved projects then confirm it.
+// Recognises a change to an env file that only updates an image. Compose may resolve a change with real secrets only if
+// the files' texts show nothing else. The resolved projects then confirm that only images differ.
 import type { ComposeProject } from '../compose/project.ts';
 import { type ChangedFile, dropVersion, isImageBump } from './image-bump.ts';
 
@@ -14,7 +14,7 @@ const ASSIGNMENT = /^((?:export )?(?!COMPOSE_|DOCKER_)(\w+)=(["']?))(\w[\w.:@/-]
 export const isEnvFile = (path: string): boolean => /(?:^|[/.])env(?:[./-][\w.-]*)?$/.test(path) && !isYaml(path);
 export const isYaml = (path: string): boolean => /\.ya?ml$/.test(path);
 
-/** Returns null if more differs than plain values. */
+/** Returns null unless the two versions of the file differ only in the plain values of variables. */
 export function listChangedVariables({ before, after }: ChangedFile): readonly ChangedVariable[] | null {
   if (!before || !after || before.mode !== after.mode || !before.mode.startsWith('100')) return null;
   const [oldLines, newLines] = [before.text.split('\n'), after.text.split('\n')];
@@ -47,7 +47,9 @@ export function setsOnlyVersions(
 export const differInTagsAlone = (before: ComposeProject, after: ComposeProject): boolean =>
   JSON.stringify(withoutVersions(before)) === JSON.stringify(withoutVersions(after));
 
-/** An anchor leaves its image in an extension, and the labels of Windlass follow from everything else. */
+/**
+ * `x-` keys are dropped, because a YAML anchor there may hold the image. So are Windlass's labels, which are derived.
+ */
 function withoutVersions(project: ComposeProject): unknown {
   const services = Object.entries(project.services).map(([name, { image = '', labels = {}, ...rest }]) => [
     name,

@@ -99,7 +99,7 @@ function rebaseService(versions: Versions<DesiredService>, { deployed }: RebaseF
   const rebased: DesiredService = {
     ...mergeProperties(versions),
     fields: rebaseFields(select(versions, 'fields'), deployedFields),
-    // What the real state masks stays unknown to a branch.
+    // The unmasked settings of the deployed state are left out, so that a pull request cannot learn them.
     exact: proposed.exact ?? {},
     mounts: rebaseList(
       select(versions, 'mounts'),

@@ -3,8 +3,9 @@ import { isAnonymous, isSameLocation } from '../storage/location.ts';
 import type { Use } from '../storage/uses.ts';
 
 /**
- * A location that the baseline mounts too is the one that the service of the baseline has at that target now. A mount that
- * only the rebased state has `defined` comes from a file that was not read, and stays.
+ * Works out a pull request's mounts from the live ones. Where the baseline mounts the same location, the result has
+ * what the baseline's service mounts at that target now. A mount that is only in `defined` comes from a file that was
+ * not read, and stays.
  */
 export function rebaseUses(
   live: readonly Use[],

@@ -1,24 +1,33 @@
 // Gives each volume or folder that several stacks mount to one of them: to a writer, or to a reader if none writes it.
 import { contains, findPathWithin, getAddress, isSameLocation, type Location } from '../storage/location.ts';
 
-/** One stack's mount of one place. */
+/** One stack's mount of one place, which is a volume or a folder. */
 export interface Claim {
   readonly stack: string;
-  /** Its settings file. The copies of a stack share theirs, so they cannot give data up to each other. */
+  /**
+   * The stack's settings file. Stacks that share one file also share their exclusions, so neither can give way to the
+   * other.
+   */
   readonly file: string;
   readonly address: Location;
   readonly isWritable: boolean;
-  /** It is a part of the host, or holds the folders of several stacks, so writing to it does not make the data its own. */
+  /**
+   * The place is a part of the host or holds the folders of several stacks, so writing to it does not make it this
+   * stack's.
+   */
   readonly isGeneral: boolean;
   /** The stack is not examined in this run, and its settings do not exclude the place. */
   readonly isUndecided?: boolean;
-  /** Among equals, the highest wins. */
+  /** Breaks a tie between claims. The highest number wins. */
   readonly preference: number;
   /** Whether the stack would back up this path inside the place, if it were alone. */
   holds(path: string): boolean;
 }
 
-/** A writer comes first. Of two writers the inner one wins, and of two readers the outer one, which holds both. */
+/**
+ * Positive if `a` has the better claim. A writer beats a reader. Of two writers the inner mount wins, and of two
+ * readers the outer one, which holds the data of both.
+ */
 function compare(a: Claim, b: Claim): number {
   const depth = getAddress(a.address).length - getAddress(b.address).length;
   return (
@@ -34,7 +43,7 @@ function compare(a: Claim, b: Claim): number {
 export function assignOwners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
   const owners = new Map<Claim, Claim>();
   const standing: Claim[] = [];
-  // A claim can give way only to one around it, so those are decided first.
+  // A claim can give way only to one whose place contains its own, so outer places are decided first.
   const ordered = claims.toSorted(
     (a, b) => getAddress(a.address).length - getAddress(b.address).length || compare(b, a),
   );
@@ -42,7 +51,8 @@ export function assignOwners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim
     const rivals = standing.filter(
       (other) =>
         contains(other.address, claim.address) &&
-        // A writer of the very same place also decides whether it is worth a backup.
+        // A stack that writes the very same place is a rival even if it would not back it up, since that is its
+        // decision.
         (other.holds(findPathWithin(other.address, claim.address) ?? '') ||
           (other.isWritable && !other.isGeneral && isSameLocation(other.address, claim.address))),
     );

@@ -1,9 +1,10 @@
-// Guesses what a volume or folder holds, from its names, its users and some of its files. In doubt it is data.
+// Guesses what a volume or folder (a "place") holds, from its names, the services that mount it and some of its files.
+// When in doubt, it answers `data`, which is backed up.
 import { basename } from 'node:path';
 import { isHostResource } from '../storage/location.ts';
 import { belongsToHost } from './system-folders.ts';
 
-/** Why each of these kinds is left out. */
+/** The kinds of data that a backup can leave out, each with its description for the user. */
 export const DISPENSABLE = {
   media: 'a media library',
   downloads: 'downloads',
@@ -48,18 +49,18 @@ const lastWord = (words: string): RegExp =>
 const DATABASE_SERVERS =
   anyWord(`postgres(?:ql)? postgis pgvecto(?:r|-rs) pgautoupgrade timescaledb mysql mariadb percona
   mongo(?:db)? redis valkey keydb influxdb couchdb clickhouse elasticsearch opensearch meilisearch cassandra neo4j mssql`);
-/** These play, sort or fetch files that came from elsewhere. */
+/** Programs that play, sort or download files that came from elsewhere. */
 const MEDIA_PROGRAMS =
   anyWord(`plex\\w* pms jellyfin emby\\w* kodi minidlna dlna navidrome [a-z]*sonic gonic ampache mopidy mpd
   audiobookshelf kavita komga (?:son|rad|lid|read|baz|prowl|whisp|td|cleanup|kapow)arr unpackerr mylar lazylibrarian medusa
   sickchill beets unmanic handbrake filebot fileflows tinymediamanager ersatztv tunarr tvheadend stash frigate
   \\w*torrent\\w* qbit\\w* transmission deluge\\w* flood sabnzbd\\w* nzb\\w+ jackett cross-seed jdownloader pyload aria2 slskd
   deemix metube pinchflat tubearchivist tubesync ytdl youtube-?dl yt-dlp podgrab`);
-/** Their media are what their users have made or uploaded. */
+/** Programs whose media their own users have made or uploaded. */
 const UPLOAD_PROGRAMS =
   anyWord(`immich photoprism librephotos photoview lychee piwigo nextcloud owncloud seafile paperless
   peertube mediacms castopod funkwhale mastodon pixelfed synapse wordpress`);
-/** These browse, copy or manage the folders of others. */
+/** Programs that browse, copy or manage the folders of other programs. */
 const FILE_PROGRAMS =
   anyWord(`filebrowser filestash samba duplicati duplicacy restic\\w* backrest kopia borg\\w* rclone backup
   dockge arcane komodo code-server`);
@@ -69,7 +70,10 @@ const UPLOADS = anyWord(
   'uploads? attachments? avatars? photos? fotos? pictures? originals camera family personal home.?(?:videos?|movies)',
 );
 const DOCUMENTS = anyWord('documents? dokumente docs scans? consume invoices? notes');
-/** A library may be mounted below a folder such as `/uploads`. */
+/**
+ * A mount below a folder with such a name, as in `/uploads/movies`, holds personal data even if it looks like a
+ * library.
+ */
 const PERSONAL_FOLDER = /^(?:uploads?|attachments|documents|photos|pictures)$/i;
 const SETTINGS = anyWord('config\\w* conf settings appdata metadata state backups? playlists?');
 const CACHE = lastWord('caches? transcodes? transcoding');
@@ -87,7 +91,10 @@ const DATABASE_FILE =
   /(?:^|\/)(?:PG_VERSION|pg_filenode\.map|ibdata1|WiredTiger)$|\.ibd$|^(?!Thumbs\.db)[^/]*\.(?:db|sqlite3?)$/;
 const MEDIA_FILE = /\.(?:mkv|avi|flac|m4b|srt|nfo)$/i;
 
-/** Films and albums come with pictures and booklets, so these count only where there are no others. */
+/**
+ * Photos and documents. They count only in a folder with nothing to play, since films and albums come with pictures
+ * too.
+ */
 const OWN_FILE = /\.(?:jpe?g|heic|png|tiff?|dng|cr[23]|nef|arw|pdf|docx?|xlsx?|od[ts])$/i;
 const PLAYABLE_FILE = /\.(?:mp[34g]|m4[av]|ogg|opus|wav|webm|wmv|ts|iso|epub|cb[rz])$/i;
 const CAMERA_FILE = /\.(?:mov|webp|avif|gif|xmp)$/i;
@@ -110,7 +117,10 @@ export const holdsOnlyUploads = (files: readonly string[]): boolean =>
   files.filter((file) => [OWN_FILE, PLAYABLE_FILE, MEDIA_FILE, CAMERA_FILE].some((type) => type.test(file))).length >
   files.length * 0.9;
 
-/** What a folder's name alone suggests. `folders` is a name such as `media`, which may hold anything. */
+/**
+ * What a folder's name alone suggests. The result is `folders` for a general name such as `media`, which may hold
+ * anything.
+ */
 export function findNamedKind(name: string): DataKind | 'folders' | null {
   const kinds = [
     [DATABASE, 'database'],
@@ -168,7 +178,10 @@ const isServerStorage = (use: PlaceUse): boolean =>
   /^\/var\/lib\/(?:postgresql|mysql)(?:\/|$)/.test(use.target) ||
   (runs(DATABASE_SERVERS, use) && /data$|^\/(?:var\/lib|bitnami)\/|^\/config$/.test(use.target));
 
-/** The program must call it a cache. Some keep their only copy in `/var/cache`, or take uploads in `/tmp`. */
+/**
+ * Whether the path in the container marks the mount as a cache. `/var/cache` or `/tmp` alone is not enough, because
+ * some programs keep their only copy there, or receive uploads there.
+ */
 const isCache = (name: string, { target }: PlaceUse): boolean =>
   CACHE.test(basename(target)) ||
   (TEMPORARY.test(target) && /(?:cache|te?mp)$/.test(name)) ||
@@ -203,7 +216,7 @@ function findLibraryKind({ name, files = [] }: PlaceSigns, use: PlaceUse): 'medi
 const namesProgram = (name: string, { image, service }: PlaceUse): boolean =>
   [getImageName(image), service].some((word) => word.length > 3 && name.toLowerCase().includes(word));
 
-/** Many hosts, and most Swarms, keep the state of their services on a share. */
+/** Whether a folder on a network share holds the service's own state, as it does on many hosts and most Swarms. */
 const isOwnFolder = (name: string, use: PlaceUse): boolean =>
   namesProgram(name, use) ||
   SETTINGS.test(name) ||

@@ -34,13 +34,13 @@ export interface Place {
   readonly isWritable: boolean;
   /** Whether only programs that browse or copy the files of others use it. */
   readonly isOnlyManaged: boolean;
-  /** Under the present settings. */
+  /** Whether the present settings back it up. */
   readonly verdict: Verdict;
   readonly kind: DataKind;
   readonly sizeBytes: number | null;
-  /** Whether more than its name speaks for leaving all of it out. */
+  /** Whether all of it can be left out of backups, judging by more than its name. */
   readonly isExpendable: boolean;
-  /** The subfolders and files that make a library worth a backup. */
+  /** The subfolders and files for whose sake a media library should be backed up after all. */
   readonly valuables: readonly string[];
   readonly parts: readonly Part[];
   readonly bulk: readonly BulkFolder[];
@@ -80,7 +80,8 @@ export function decidePlace(place: Place, context: PlaceContext): Decision {
   const glob = formatSourceGlob(location);
   const matched = context.places.filter((other) => matchesAnyGlob([glob], other.location));
   const isNameable = !place.isSecret && /^[^*?\\\u0000-\u001f]{1,200}$/.test(glob);
-  // A backup does not miss what the stack only reads. Without a setting, a later run notices if the owner is gone.
+  // Another stack's data that this stack only reads needs no exclusion. Leaving it unmentioned lets a later run of
+  // `protect` notice if the owner has gone.
   if (place.owner && !place.isWritable && !place.isListed && verdict.status === 'uncovered') return { change: 'none' };
   if (isNameable && context.mayExclude && matched.every((other) => mayLeaveOut(other, context)))
     return { change: 'exclude' };
@@ -95,7 +96,8 @@ const isUnwanted = ({ isExpendable, owner }: Place): boolean => isExpendable || 
 
 function isSeparable(place: Place, { places }: PlaceContext): boolean {
   if (!isUnwanted(place) || place.isListed) return false;
-  // One payload holds a folder with all the mounts inside it, so an exclusion would take the data below it along.
+  // A folder is archived together with all mounts inside it, so excluding it could also drop data that is mounted below
+  // it.
   const isNested = places.some(({ source, kind }) => kind !== 'system' && isStrictlyWithin(place.source, source));
   return !isNested || places.every((other) => isUnwanted(other) || !isStrictlyWithin(other.source, place.source));
 }
@@ -123,7 +125,8 @@ const describeName = ({ isSecret, kind }: Place): string =>
   }`;
 
 function findRefusal({ obstacle, needsRoot, source, realPath }: Place, context: PlaceContext): string | null {
-  // The mounts inside a folder become a part of its payload, which follows no link and skips excluded folders whole.
+  // The mounts inside a folder are archived as part of that folder, which follows no symlink and skips excluded folders
+  // whole.
   const inner = context.places.filter((other) => isStrictlyWithin(other.source, source));
   const isCutOff = (place: Place): boolean =>
     !isStrictlyWithin(place.realPath, realPath) ||

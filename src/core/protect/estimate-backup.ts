@@ -12,7 +12,7 @@ export const DAILY_CHANGE = 0.01;
 const READ_BYTES_PER_MS = 100_000;
 const SAMPLED_RUNS = 14;
 
-/** A share of one backup that is stored and changes in one way. */
+/** A part of a backup's data, all of which is stored in the same way and changes in the same way. */
 export interface DataShare {
   readonly sizeBytes: number;
   /** `database` files and dumps change throughout, `library` files are only added, and other `files` may do either. */
@@ -72,7 +72,7 @@ function measureGapDays(schedule: Schedule, nowMs: number): number | null {
   return firstMs === null || lastMs === null ? null : (lastMs - firstMs) / SAMPLED_RUNS / DAY_MS;
 }
 
-/** What the main store already has of the stack. */
+/** What the main archive store already has of the stack. */
 export interface StoredArchives {
   readonly count: number;
   readonly isLastInRestic: boolean;

@@ -3,7 +3,7 @@ import type { ComposeService } from '../compose/project.ts';
 import type { DeclaredDatabase } from '../databases/declared.ts';
 import { getImageName } from './classify.ts';
 
-/** These images initialize their servers in their own ways, in which a replay has not been tried. */
+/** Images that initialize their servers in their own ways. Replaying a dump has not been tried with them. */
 const UNOFFICIAL = /bitnami|linuxserver|supabase|yobasystems|jc21|spilo|sclorg/;
 
 /** `targets` are the service's writable mounts. */

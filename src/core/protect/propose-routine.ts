@@ -9,7 +9,9 @@ import type { LoadedStack } from '../spec/loaded.ts';
 /** `last` keeps the backups before several updates of one day. */
 const KEEP = { last: 3, daily: 7, weekly: 4, monthly: 3 } as const;
 
-/** For the stacks that are added later. It runs after the others, whose times are spread over the hours before. */
+/**
+ * The defaults for stacks that are added later. These times follow those that `proposeRoutine` gives to today's stacks.
+ */
 export const DEFAULT_ROUTINE = { schedule: '0 5 * * *', keep: KEEP, drill: { schedule: '0 9 * * 0' } } as const;
 
 export interface RoutineInput {

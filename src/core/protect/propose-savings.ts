@@ -5,7 +5,7 @@ import type { YamlEdit } from '../spec/edit-yaml.ts';
 import { type BackupConfig, getQuiesceSettings } from '../spec/kinds/backup.ts';
 import type { Place } from './decide-place.ts';
 
-/** The schema allows no longer list, and no longer entry. */
+/** The schema's limits on the number of entries in `backup.bulk`, and on the text of each. */
 const MAX_BULK_ENTRIES = 100;
 const NAMEABLE = /^[^*?\\\u0000-\u001f]{1,200}$/;
 

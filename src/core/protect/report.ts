@@ -14,12 +14,12 @@ export interface PlaceReport {
   readonly action: 'back-up' | 'dump' | 'leave-out' | 'uncovered';
   /** The other stack whose backups hold a place that this one leaves out. */
   readonly owner?: string;
-  /** Whether the proposal changes that. */
+  /** Whether the proposal changes `action`. */
   readonly isNew: boolean;
   readonly reason: string | null;
 }
 
-/** Before compression. */
+/** All sizes are before compression. */
 export interface SpaceEstimate {
   /** What all archives take once retention is full. */
   readonly totalBytes: number;
@@ -77,7 +77,7 @@ export interface StoreRoom {
 export interface FileChange {
   /** Relative to the checkout's root. That of windlass.yaml is absolute. */
   readonly path: string;
-  /** The new values by their dotted keys. Of the roots, only the added ones are listed. */
+  /** The new values by their dotted keys. For `archives.hostRoots`, only the added entries are listed. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 

@@ -1,4 +1,5 @@
-// Recognises the host paths that `windlass protect` never proposes as a root, because a restore would replace them.
+// Recognises the host paths that `windlass protect` never proposes for `archives.hostRoots`, because a restore would
+// replace them.
 import { isHostResource } from '../storage/location.ts';
 
 const HOME = '/(?:root|(?:var/)?home/[^/]+|Users/[^/]+)';
@@ -15,7 +16,7 @@ const OF_THE_HOST = new RegExp(
   ].join('|'),
 );
 
-/** These may hold a stack's data, but only the host's owner can tell. */
+/** Folders that may hold a stack's data, though only the host's owner can tell. */
 const SHARED_WITH_THE_HOST = new RegExp(
   [
     '^/(?:etc|usr|dev|proc|sys|var/log|var/spool/cron|var/lib/(?:docker|containers))/',

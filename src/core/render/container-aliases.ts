@@ -1,4 +1,5 @@
-// Keeps a `container_name` working as a host name in a copy, whose containers cannot have that name.
+// Keeps each `container_name` working as a host name in a temporary copy of a stack, whose containers cannot have the
+// names of the live ones.
 import { parseEscapedProject } from '../compose/project.ts';
 
 /** Use it only for a copy that shares no network with live containers, which would otherwise reach it under that name. */

@@ -1,4 +1,4 @@
-// Removes services from a copy's project, and lets the others run without them.
+// Removes services from the Compose project of a temporary copy of a stack, and lets the others run without them.
 import type { Draft } from '../compose/edit-model.ts';
 import type { ComposeProject } from '../compose/project.ts';
 import { withDependencies } from './only-services.ts';
@@ -17,11 +17,14 @@ export function leaveOutServices(original: ComposeProject, names: readonly strin
   return project;
 }
 
-/** The services behind a VPN reach each other on localhost, and are reached under its names. */
+/**
+ * Moves a removed service's networks to one of the services that shared its network namespace, as those behind a VPN
+ * do. They then still reach each other on localhost, and are still reached under the removed service's names.
+ */
 function handOverNetwork(project: Draft<ComposeProject>, name: string): void {
   const guests = Object.entries(project.services).filter(([, { network_mode: mode }]) => mode === `service:${name}`);
   const countDependencies = (guest: string): number => withDependencies(project, [guest]).length;
-  // The one with the fewest dependencies waits for none of the others.
+  // The service with the fewest dependencies takes over, because it waits for none of the others.
   const [first, ...others] = guests.toSorted(([a], [b]) => countDependencies(a) - countDependencies(b));
   if (!first) return;
   const [heir, service] = first;

@@ -1,9 +1,10 @@
-// Reduces a project to the services that a replay needs, and keeps them apart from the live stack.
+// Reduces a project to the services that are needed to replay a database dump, and keeps them apart from the live
+// stack.
 import { type ComposeProject, type ComposeService, parseEscapedProject } from '../compose/project.ts';
 import { withoutInitScripts } from '../databases/init-scripts.ts';
 
 export interface OnlyServices {
-  /** Their dependencies stay too. */
+  /** The services to keep. Their dependencies are kept too. */
   readonly services: readonly string[];
   /**
    * The databases whose dumps are replayed. Unless another service waits for it, each loses its health check, which may
@@ -37,7 +38,8 @@ export function keepServices(text: string, only: OnlyServices): string {
     ...(service && only.unchecked.includes(name) && !isAwaited(name) ? withoutInitScripts(service) : service),
     external_links: undefined,
     ...(/^(?:host$|container:)/.test(service?.network_mode ?? '') && { network_mode: undefined }),
-    // Swarm must start a server again that was stopped to read its settings.
+    // The restart policy is dropped, because Swarm must restart a server that is stopped so that it rereads its
+    // settings.
     ...(only.unchecked.includes(name) &&
       service?.deploy && { deploy: { ...service.deploy, restart_policy: undefined } }),
     ...(only.unchecked.includes(name) && !isAwaited(name) && { healthcheck: { disable: true } }),

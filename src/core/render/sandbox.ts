@@ -29,7 +29,10 @@ const BUILD_INPUTS = ['context', 'dockerfile', 'additional_contexts'];
 const HOSTLESS_BRIDGE = { driver_opts: { 'com.docker.network.bridge.inhibit_ipv4': 'true' } };
 /** When the host runs out of memory, the kernel kills a process with this score first. */
 const KILL_FIRST = 1_000;
-/** Here the image's own files, such as its certificates, are closer to the host's than an empty folder is. */
+/**
+ * The host's folders that get no empty replacement, because the image's own files there, such as its certificates, are
+ * closer to the host's than an empty folder is.
+ */
 const SYSTEM_FOLDER = /^\/(?:etc|usr|lib\w*|s?bin)(?:\/|$)/;
 
 export interface StandIns {
@@ -98,7 +101,7 @@ class ProjectSandbox {
     const files = { configs: this.#listFiles('configs'), secrets: this.#listFiles('secrets') };
     const services = mapFields(this.#model.services, (service, name) => this.#confineService(name, service, files));
     const sandboxed = { ...without(this.#model, ['models']), ...files, services };
-    // A drill builds nothing that the live stack has not built.
+    // Only a rehearsal is checked, because a drill builds nothing that the live stack has not built.
     const obstacles = this.#input.rehearsal ? listHostAccess({ services }, this.#boundary) : [];
     return {
       text: JSON.stringify({ ...sandboxed, networks: this.#listNetworks(), volumes: this.#listVolumes() }),
@@ -141,7 +144,10 @@ class ProjectSandbox {
     );
   }
 
-  /** Returns the network or volume of another stack's copy that stands for this one. A replay stays apart from all. */
+  /**
+   * Returns the network or volume that the copy of another stack provides in place of the live one. A copy that only
+   * replays a dump shares nothing.
+   */
   #findShared(section: 'networks' | 'volumes', key: string): Fields | null {
     const { imitation, only } = this.#input;
     const liveName = this.#listLiveNames(section)[key] ?? '';
@@ -167,7 +173,7 @@ class ProjectSandbox {
     this.#emptyVolumes.add(key);
     this.#omitted.add(`service ${service} has an empty folder in place of ${unescapeDollars(source)}`);
     this.#recordLoss(service, 'path');
-    // The engine must be able to create the mount points inside it.
+    // The mount is writable if other mounts lie inside it, because the engine must create their mount points.
     const isReadOnly = mount.read_only === true && !all.some((other) => isStrictlyWithin(other.target, target));
     return {
       type: 'volume',
@@ -178,7 +184,10 @@ class ProjectSandbox {
     };
   }
 
-  /** Fixed addresses belong to the original, but the copy answers to the name that the runtime gives the original. */
+  /**
+   * Attaches a service of the copy to a network. It gets no fixed address, since that belongs to the live stack, but it
+   * answers to the name that Compose or Swarm gives the live service.
+   */
   #attach(service: string, { aliases, ipv4_address: address }: Fields): Fields | null {
     const { imitation, isSwarm } = this.#input;
     if (address) this.#omitted.add(`service ${service} has the fixed address ${address}`);

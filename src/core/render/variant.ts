@@ -39,7 +39,7 @@ export const describeDeclaredVolume = ({
   readonly external: boolean;
 }): string => (external ? `external:${name}` : name);
 
-/** What a sandboxed copy gets in place of its surroundings. */
+/** The networks, volumes and other surroundings that a sandboxed copy of a stack gets in place of the live ones. */
 export interface Imitation {
   /** The ID of the stack that is copied. */
   readonly original: string;
@@ -57,7 +57,7 @@ export interface Variant {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   /** Drops published ports, container names and fixed addresses, so that the project can run next to the original. */
   readonly isolated?: boolean;
-  /** The container names that a copy leaves to its original. */
+  /** The container names that the original stack uses, and that its copy must therefore drop. */
   readonly takenNames?: readonly string[];
   /** Leaves out all other services. */
   readonly only?: OnlyServices;

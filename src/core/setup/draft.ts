@@ -34,7 +34,7 @@ export class Draft {
     this.files = new Map(files);
   }
 
-  /** It has not been validated. */
+  /** The settings as they stand, without validation. */
   get config(): Controller {
     return parse(this.text, { merge: true }) as Controller;
   }
@@ -71,7 +71,7 @@ export class Draft {
     return join(dirname(this.path), name);
   }
 
-  /** Returns the path for the settings. */
+  /** Adds a file beside windlass.yaml, and returns the path by which the settings refer to it. */
   addFile(name: string, content: string): string {
     this.files.set(this.locate(name), `${content.trim()}\n`);
     return this.locate(name);

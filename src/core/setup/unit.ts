@@ -15,7 +15,10 @@ export interface UnitOptions {
 
 export const SYSTEMD_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
-/** What only the units of earlier releases, or of another install of Node.js, have. */
+/**
+ * Lines that an earlier release, or another install of Node.js, put into the unit. They do not count as the owner's
+ * edits.
+ */
 const OUTDATED_LINE = /^(?:Description=.*|Restart=on-failure|RestartSec=5s|Environment=PATH=\S+)$/;
 
 export function renderUnit(packaged: string, options: UnitOptions): string {
@@ -27,7 +30,7 @@ export function renderUnit(packaged: string, options: UnitOptions): string {
     );
   const variables = [
     ...(extraPath.length > 0 ? [`PATH=${[...extraPath, ...SYSTEMD_PATH].join(':')}`] : []),
-    // The installed command sets this itself.
+    // The installed `windlass` command sets this variable itself, but another way of starting Windlass does not.
     ...(command ? ['UV_THREADPOOL_SIZE=16'] : []),
   ].map((variable) => `Environment=${variable}\n`);
   const unit = packaged

@@ -94,7 +94,10 @@ function insertBlock(text: string, offset: number, column: number, value: unknow
   return `${text.slice(0, offset)}${offset === 0 || text[offset - 1] === '\n' ? '' : newline}${block}${text.slice(offset)}`;
 }
 
-/** The list around the value gets a scalar the quotes that it needs between brackets. */
+/**
+ * Formats a value in YAML's inline style. It is printed inside a list, so that a scalar is quoted as it must be between
+ * brackets.
+ */
 const formatFlow = (value: unknown): string =>
   stringify([value], {
     ...WRITE,

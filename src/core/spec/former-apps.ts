@@ -4,7 +4,10 @@ import type { LoadedApp, LoadedStack } from './loaded.ts';
 /** Matches a path below `apps/`, and captures the number of the version and the file's own path. */
 export const FORMER_FILE = /^[^/]+\/former\/([1-9]\d*)\/(.+)$/;
 
-/** A stack's `sourceDigest` covers this form, because holds and rollbacks take another digest for a new commit. */
+/**
+ * Returns the app with the files of its first release. A stack's `sourceDigest` is computed from this form, because
+ * holds and rollbacks would take a changed digest for a new commit.
+ */
 export function asFirstReleased({ former = [], ...app }: LoadedApp): LoadedApp {
   const { 'compose.yaml': text = app.template.text, ...texts } = Object.fromEntries(
     former.toReversed().flatMap((files) => Object.entries(files)),

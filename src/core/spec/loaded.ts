@@ -136,7 +136,7 @@ export interface LoadedStack {
   readonly backup: BackupConfig | null;
   /** Set if the schedule in `backup` comes from the fleet's defaults. It then applies only if the stack has data. */
   readonly inheritsBackupSchedule?: true;
-  /** Those of the Stack document. `listDatabases` adds the app's. */
+  /** The `databases` of the Stack document. `listDatabases` adds those of the app. */
   readonly databases?: Stack['databases'];
   /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */
   readonly extensions: Readonly<Record<string, Extension>>;
@@ -156,7 +156,7 @@ export interface LoadedFleet {
   readonly copies?: ReadonlyMap<string, readonly string[]>;
   /** The broken stacks that a change of the settings, without a commit, can make deployable by adding their node. */
   readonly awaitingNode?: ReadonlyMap<string, LoadedStack>;
-  /** The reason of each stack, broken or not, that git suspends without an end. */
+  /** The reason for each stack, broken or not, that is suspended in git with no end time. */
   readonly suspensions?: ReadonlyMap<string, string>;
   /** The `deny` windows of fleet.yaml, which also cover the stacks that it no longer declares. */
   readonly freezes?: readonly DeployWindow[];

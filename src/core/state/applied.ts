@@ -115,7 +115,10 @@ export const hasSameTarget = (attempt: Attempt | null, digest: string, imageUpda
 export const hasPartialDeploy = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
   attempt?.touched === true && (!hasSameTarget(attempt, digest, imageUpdates) || attempt.followsPartialDeploy === true);
 
-/** A count that is recorded already stays, because it is the one from before the first stop. */
+/**
+ * Records the replica counts of stopped services. An existing count stays, because it is the one from before the first
+ * stop.
+ */
 export const withStoppedServices = (attempt: Attempt, counts: Readonly<Record<string, number>>): Attempt =>
   Object.keys(counts).length === 0 ? attempt : { ...attempt, stopped: { ...counts, ...attempt.stopped } };
 

@@ -1,4 +1,5 @@
-// The list of the versions that a stack can be rolled back to. It starts with the applied version, and goes back in time.
+// The list of the versions that a stack can be rolled back to. It starts with the applied version, and goes back in
+// time.
 import { haveSameImages, type ImagePins } from './image-pin.ts';
 
 export interface DeployedVersion {
@@ -21,7 +22,10 @@ export function addVersion(versions: readonly DeployedVersion[], added: Deployed
   return [added, ...(newest && isSameVersion(newest, added) ? older : versions)].slice(0, MAX_VERSIONS);
 }
 
-/** Returns -1 if the list lacks the version. An image may have been rebuilt since its deploy, and a secret changed. */
+/**
+ * Returns -1 if the list lacks the version. Without an exact match, the same digest or else the same commit will do,
+ * because an image may have been rebuilt or a secret changed since the deploy.
+ */
 export function findVersionIndex(versions: readonly DeployedVersion[], wanted: DeployedVersion): number {
   const indexes = [
     versions.findIndex((version) => isSameVersion(version, wanted)),
@@ -31,7 +35,7 @@ export function findVersionIndex(versions: readonly DeployedVersion[], wanted: D
   return indexes.find((index) => index >= 0) ?? -1;
 }
 
-/** Drops the versions before `index` as rejected, also where they were deployed once more further back. */
+/** Drops the versions that are newer than the one at `index`, and also any earlier deploys of those same versions. */
 export function rejectNewerVersions(versions: readonly DeployedVersion[], index: number): readonly DeployedVersion[] {
   const rejected = versions.slice(0, index);
   const isRejected = (version: DeployedVersion): boolean => rejected.some((other) => isSameVersion(other, version));

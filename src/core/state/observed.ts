@@ -85,7 +85,7 @@ export interface ObservedNetwork {
   readonly key: string;
   readonly configHash: string;
   readonly internal: boolean;
-  /** What creates it again. Only a network that was made by hand has it. */
+  /** The Engine API body that would create the network again. Only a network that was made by hand has it. */
   readonly spec?: NamedSpec;
 }
 

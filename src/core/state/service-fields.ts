@@ -1,11 +1,15 @@
-// Reads a service's stored definition for decisions. `fields` is for display: it masks whatever contains a secret value,
-// even a database name in a path. So the settings that decide something are also kept as they are, like those of a Swarm spec.
+// Reads the settings of a stored service definition that decisions depend on. `fields` cannot serve for that, because
+// it is for display and masks whatever contains a secret value, even a database name in a path. So `exact` keeps those
+// settings unmasked, as a Swarm spec does.
 import { unescapeDollars } from '../compose/project.ts';
 import type { DesiredService } from './desired.ts';
 
 type Definition = Pick<DesiredService, 'fields' | 'exact'>;
 
-/** They select a behaviour, or name a place or an object. Free text, such as a command or a variable, is never among them. */
+/**
+ * The settings that are kept unmasked. Each selects a behaviour, or names a path or an object. Free text, such as a
+ * command or a variable, is never among them.
+ */
 type Setting =
   | 'restart'
   | 'platform'
@@ -22,7 +26,7 @@ const SETTING =
 
 export const isSetting = (path: string): path is Setting => SETTING.test(path);
 
-/** Null if the value is unknown: a record of version 0.2 has only the mask, and so has a preview. */
+/** Returns null if only the masked value is known, as in a preview or in a record that Windlass 0.2 wrote. */
 export function readSetting({ fields, exact }: Definition, path: Setting): string | null | undefined {
   const value = exact?.[path] ?? fields[path];
   return value?.startsWith('~') && !exact?.[path] ? null : value && unescapeDollars(value);

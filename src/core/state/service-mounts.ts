@@ -9,9 +9,9 @@ type MountSource =
   /** An anonymous volume has an empty name. */
   | { readonly kind: 'volume'; readonly name: string; readonly subpath?: string | undefined }
   | { readonly kind: 'image'; readonly name: string }
-  /** Such as memory. It only hides what is below its target. */
+  /** A mount without stored data, such as a tmpfs. It only hides what is below its target. */
   | { readonly kind: 'other' }
-  /** It may be any folder; see `readSetting`. */
+  /** The stored definition has only a masked source, so the mount may be any folder. See `readSetting`. */
   | { readonly kind: 'unknown' };
 
 export type ContainerMount = MountSource & { readonly target: string; readonly isWritable: boolean };
@@ -30,7 +30,8 @@ export function listServiceMounts(service: DesiredService): readonly ContainerMo
       const name = service.volumeAt?.[escapeDollars(target ?? '')] ?? '';
       mounts.push({ kind, name, subpath: read('volume.subpath') ?? undefined, ...place });
     } else if (kind === null || source === null || target === null) {
-      // Content from git has its exact paths in every record. An ambiguous match errs towards writable, which loses no data.
+      // The path is masked, but `service.mounts` has the exact paths of files from git. If several match, all count as
+      // having this mount's access, which errs towards writable and so loses no data.
       const tracked = service.mounts.filter(
         (mount) =>
           mount.kind === 'bind' &&
@@ -53,7 +54,10 @@ export const listContainerMounts = (service: DesiredService): readonly Container
   ...listServiceMounts(service),
 ];
 
-/** Whether the service mounts a path that matches. An unknown mount may, unless `seen` has the paths that the engine showed. */
+/**
+ * Whether the service may mount a matching path. For a mount whose source is unknown the answer is yes, unless `seen`
+ * lists the paths that the engine reported and none of them matches.
+ */
 export const mayMountPath = (
   service: DesiredService,
   matches: (path: string) => boolean,

@@ -1,4 +1,5 @@
-// Tells the errors that come from the host or another system, and so say nothing about the version that met them.
+// Recognises the errors that come from the host or another system, and so do not show that the version being deployed
+// is bad.
 import type { FaultCode } from '../fault.ts';
 import { isOutageCode } from './fault-reason.ts';
 

@@ -50,7 +50,10 @@ function applyRules(facts: StatusFacts): RuleResult {
   return rule.result(facts);
 }
 
-/** A rollback fails for the same reasons as a deploy, and is retried like one. But the operator must not take it for one. */
+/**
+ * Gives a failed rollback its own reason. It fails and is retried like a deploy, but the operator must be able to tell
+ * them apart.
+ */
 function withFailedRollback(facts: StatusFacts, result: RuleResult): RuleResult {
   const { outcome, rollbackTarget, rolledBack, isManualRollback } = facts;
   const { status, reason, message } = result.ready;

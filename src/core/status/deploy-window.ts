@@ -24,7 +24,7 @@ export interface WindowState {
   readonly isLowerBound?: true;
 }
 
-/** Freezes may follow each other for ever. */
+/** Limits the search for the next open window, because freezes may follow each other for ever. */
 const MAX_SEARCH_STEPS = 100;
 const MINUTE_MS = 60_000;
 

@@ -1,4 +1,4 @@
-// Says a warning once for all the stacks that have it.
+// Merges equal warnings of several stacks into one that names them all.
 import { formatNameList } from '../spec/suggest.ts';
 import { formatAge } from './format-condition.ts';
 

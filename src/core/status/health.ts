@@ -57,7 +57,8 @@ function listRelevantContainers(
 
 /**
  * `restarts` maps a container ID to its number of restarts since the deploy began. `recovering` has the IDs of the
- * containers whose problems are worth waiting for. `failedOneShots` count as completed, because a rollback has got past them.
+ * containers whose problems are worth waiting for. `failedOneShots` failed in a rollback without stopping it, and count
+ * as completed.
  */
 export function assessHealth(
   desired: Desired,

@@ -27,7 +27,7 @@ export interface HealthRecord {
   readonly hasEvent?: true | undefined;
   /** Set until each service has outlived its last crash interval. Until then, nothing announces a recovery. */
   readonly isOnProbation?: true | undefined;
-  /** Set if the stack became Ready on probation, so that its `Recovered` event is still to come. */
+  /** Set if the stack became Ready while `isOnProbation` was set, so that its `Recovered` event is still to come. */
   readonly owesRecovery?: true | undefined;
 }
 

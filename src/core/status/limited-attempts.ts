@@ -26,7 +26,7 @@ export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
   if (!attempt?.lastFault) return null;
   const { code, message } = attempt.lastFault;
   if (attempt.isLimited) return { code: code as FaultCode, message };
-  // The attempts of earlier versions lack that mark.
+  // Attempts that earlier versions of Windlass stored lack `isLimited`, so the error code decides.
   const isCounted = isGateCode(code) || code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged);
   return isCounted ? { code, message } : null;
 }

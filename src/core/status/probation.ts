@@ -10,18 +10,19 @@ import { findService } from '../swarm/stack-objects.ts';
 import { type Crash, LOOP_WINDOW_MS } from './crashes.ts';
 import { mayBePeriodic } from './service-problems.ts';
 
-/** The next crash comes a little later at times, and takes a moment to be seen. */
+/** Extra waiting time, because the next crash may come a little later than the last, and takes a moment to be seen. */
 const MARGIN_MS = 3_000;
 
 interface Restart {
   readonly atMs: number;
-  /** The time between the last crash and the one before it, or else the creation. */
+  /** The time between the last two crashes, or from the container's creation to its only crash. */
   readonly intervalMs: number;
 }
 
 /**
- * Returns when every server will have outlived its last crash interval. A crash after a long life predicts no other.
- * The `excluded` services belong to a failed deploy, and must not keep the outage of another one open.
+ * Returns when every long-running service will have run for longer than the time between its last crashes. A crash
+ * after a long life predicts no other, and is ignored. The `excluded` services belong to a failed deploy, and must not
+ * delay the recovery of the others.
  */
 export function findProbationEnd(
   applied: Applied,

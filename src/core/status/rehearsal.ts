@@ -51,7 +51,10 @@ export function summarizeRehearsal({ outcome, step, message }: Rehearsal): strin
 /** Whether the result is as good as a pass. */
 export const isClear = ({ outcome, neverHadData }: Rehearsal): boolean => outcome === 'passed' || neverHadData === true;
 
-/** Whether the result is as bad as a failure. On a copy that lacked data, that takes an old version that worked there. */
+/**
+ * Whether the update itself failed. If the copy lacked data, that counts only if the old version worked on the same
+ * copy.
+ */
 export const hasUpdateFailed = ({ outcome, code }: Rehearsal): boolean =>
   outcome === 'failed' || code === 'REHEARSAL_FAILED';
 

@@ -31,7 +31,7 @@ interface Expression {
 const expressions = new Map<string, Expression>();
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 const DAY_MS = 86_400_000;
-/** Work may wait for other work, and `run --once` starts it only at its next pass. */
+/** How late a run may be before it is overdue. It may wait for other work, or for the next `windlass run --once`. */
 const MAX_GRACE_MS = 60 * 60_000;
 const EVERY_HOUR = /^\S+\s+(?:\*|0-23)(?:\/1)?\s/;
 const MAX_SPANS = 16;
@@ -117,13 +117,16 @@ export function isDue(schedule: Schedule, lastMs: number, nowMs: number): boolea
 }
 
 export interface ScheduleProgress {
-  /** The slots up to this time are used up: the last run, or else when the schedule was first seen. */
+  /**
+   * The scheduled times up to this one are done with. It is the time of the last run, or else when the schedule was
+   * first seen.
+   */
   readonly lastMs: number;
   /** How long the last run took. */
   readonly durationMs: number;
   /** After a failure, the earliest time of the next attempt. */
   readonly retryAtMs?: number;
-  /** A slot up to this time can still be due, but it was not missed: it was tried, or the work was not possible yet. */
+  /** A scheduled run up to this time can still be due, but was not missed: it was tried, or was not possible yet. */
   readonly triedAtMs?: number;
   /** Whether the due run has begun, or waits for work that is expected to come first. */
   readonly isUnderWay: () => boolean;

@@ -12,8 +12,8 @@ export interface ImageLayout {
 }
 
 /**
- * Returns each such use with the target of the new volume. `uses` are the mounts that the service has now and keeps, and
- * `mounted` all targets at which it will have storage.
+ * Returns each mount whose data the new image will look for elsewhere, with the target of the new volume. `uses` are
+ * the mounts that the service has now and keeps, and `mounted` all targets at which it will have storage.
  */
 export function listMovedUses(
   project: ComposeProject,

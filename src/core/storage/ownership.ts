@@ -44,7 +44,7 @@ function holds(place: ArchivedPlace, location: Location): boolean {
   return path !== null && place.holds(path);
 }
 
-/** `rivals` are the places in the archives of the other stacks of a recovery. */
+/** `rivals` are the volumes and folders in the archives of the other stacks that the same recovery restores. */
 export function listKeptParts(
   place: ArchivedPlace,
   others: readonly StackMounts[],
@@ -56,7 +56,7 @@ export function listKeptParts(
       if (!isWritable || !overlaps(location, place.location)) return [];
       const part = intersect(place.location, location);
       if (place.writes.some((own) => contains(own, part) && contains(location, own))) return [];
-      // The writer's data goes back to an archive too, so only the age of the two copies counts.
+      // If the same recovery restores the writing stack too, the two archives are compared below instead.
       if (rivals.some((rival) => rival.stack === stack && holds(rival, part))) return [];
       const except = place.writes.filter((own) => contains(part, own)).map(toPath);
       return [{ path: toPath(part), stack, reason: 'writer', except }];

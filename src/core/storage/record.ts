@@ -64,7 +64,7 @@ export const describeMove = ({ service, target, location }: Where, from: string)
 
 type Where = Pick<Use, 'service' | 'target' | 'location'>;
 
-/** Storage without a known name is told by its mount. */
+/** Storage without a known name, such as an anonymous volume, is identified by its service and target. */
 export function isSameData(a: Where, b: Where): boolean {
   return isUnnamed(a.location) && isUnnamed(b.location)
     ? a.service === b.service && a.target === b.target

@@ -31,7 +31,10 @@ export function listSharedPlaces(fleet: readonly StackMounts[]): readonly Shared
   return [...places.values()];
 }
 
-/** `restored` are the stacks whose data a request replaces. It does not depend on their archives, which a clone lacks. */
+/**
+ * `restored` are the stacks whose data a request replaces. The text does not depend on their archives, which the
+ * signer's git clone does not have.
+ */
 export const describeSharedPlaces = (places: readonly SharedPlace[], restored: readonly string[]): readonly string[] =>
   places.flatMap(({ place, stacks, owners }) => {
     const others = stacks.filter((stack) => !restored.includes(stack));

@@ -89,7 +89,10 @@ export function listDefinedUses({ stack, services }: Desired, index?: ObservedIn
   );
 }
 
-/** All that is known of a stack's mounts. The engine counts first, then the record, and the definition fills the gaps. */
+/**
+ * Lists all that is known of a stack's mounts. What the engine shows counts first, then what Windlass has recorded, and
+ * the Compose definition fills the gaps.
+ */
 export function listKnownUses(desired: Desired, recorded: readonly Use[] = [], index?: ObservedIndex): readonly Use[] {
   const { observed, absent } = mergeUses(index ? listObservedUses(desired, index) : [], recorded);
   const seen = [...observed, ...absent];

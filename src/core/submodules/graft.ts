@@ -13,7 +13,8 @@ export function graftSubmodules(own: Listing, submodules: ReadonlyMap<string, Li
     for (const [folder, oid] of listing.trees) if (folder !== '') trees.set(join(root, folder), oid);
     trees.set(root, listing.commit);
     pins.set(root, listing.commit);
-    // What was cached for a parent folder while the submodule was unavailable must not be used again.
+    // Each parent folder gets a new ID, so that what was cached for it while the submodule was unavailable is not used
+    // again.
     for (let folder = root; folder !== ''; ) {
       folder = dirname(folder);
       if (trees.has(folder)) trees.set(folder, computeBlobOid(Buffer.from(`${trees.get(folder)} ${root}`)));

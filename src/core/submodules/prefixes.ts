@@ -1,5 +1,5 @@
-// Decides whether a submodule lies below a configured prefix. The address to fetch is built from that prefix, so git
-// chooses only the path segments that follow it: never the transport, host, port or user.
+// Decides whether a submodule's URL lies below a configured prefix. The address to fetch is built from that prefix, so
+// a commit chooses only the path segments that follow it: never the transport, host, port or user.
 import { posix } from 'node:path';
 
 export interface RepositoryLocation {
@@ -45,7 +45,7 @@ export function findPrefix<Entry extends { readonly prefix: string }>(
   const matches = entries.flatMap((entry) => {
     const prefix = locateRepository(entry.prefix);
     if (!location || prefix?.host !== location.host) return [];
-    // Another transport has another port.
+    // Ports are compared only for the same transport, since ssh and https reach one repository on different ports.
     if (prefix.transport === location.transport && prefix.port !== location.port) return [];
     const isBelow = prefix.segments.every((segment, index) =>
       index === location.segments.length - 1

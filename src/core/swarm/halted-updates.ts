@@ -1,5 +1,5 @@
 // Recognises the updates of a deploy that Swarm has rolled back or paused. Sending one again would take more replicas
-// down, so that takes the operator, a new desired state, or new tasks that have proven themselves.
+// down, so that happens only if the operator asks, the desired state changes, or the new tasks have run stably.
 import type { Attempt, SentUpdate } from '../state/applied.ts';
 import type { HealthProblem } from '../status/health.ts';
 import type { ObservedSwarm, SwarmService } from './objects.ts';

@@ -26,7 +26,10 @@ const describePorts = (ports: readonly SwarmPort[] = []): string =>
     .sort()
     .join();
 
-/** The mesh takes another order of the same ports for a change, which the plan would not show. */
+/**
+ * Keeps the live order if the ports are the same. The mesh would treat a new order as a change, which the plan does not
+ * show.
+ */
 export function keepPortOrder(spec: ServiceSpec, live: ServiceSpec): ServiceSpec {
   const Ports = live.EndpointSpec?.Ports;
   const isSame = Ports && describePorts(Ports) === describePorts(spec.EndpointSpec?.Ports);
@@ -40,8 +43,9 @@ function mayOverlap(spec: ServiceSpec): boolean {
 }
 
 /**
- * Each engine keeps one load balancer for each list of ingress ports of a service, and all of them claim the service's
- * virtual IP. So a second one is never set up, and the removal of either closes the ports of both.
+ * Whether the old tasks must stop before the service's ingress ports change. Each engine keeps one load balancer for
+ * each list of ingress ports of a service, and all of them claim the service's virtual IP. While old and new tasks
+ * overlap, the second is never set up, and the removal of either closes the ports of both.
  */
 export function mustStopForPorts(spec: ServiceSpec, live: ServiceSpec): boolean {
   const [wanted, published] = [listIngressPorts(spec), listIngressPorts(live)];

@@ -15,7 +15,7 @@ export interface PausedUpdate {
   readonly hasOldTasks: boolean;
   /** False once the attempts are used up, and for a rollback, which is not the deploy's update. */
   readonly mayContinue: boolean;
-  /** When the new tasks will have proven themselves. It is infinite while one of them does not run. */
+  /** When the new tasks will have run long enough to count as stable. It is infinite while one of them does not run. */
   readonly provenAtMs: number;
 }
 
@@ -42,7 +42,10 @@ export function listPausedUpdates(input: StackInput, attempt: Attempt | null): r
   });
 }
 
-/** With start-first, a new task shares its slot with the old one, so the replica's state does not tell. */
+/**
+ * The tasks are read directly, because with start-first the replica's state may be that of the old task in the same
+ * slot.
+ */
 function findProofTime(swarm: ObservedSwarm, service: SwarmService, nowMs: number): number {
   const { Monitor } = (service.Spec['UpdateConfig'] ?? {}) as { Monitor?: number };
   const monitorMs = (Monitor || DEFAULT_MONITOR_NS) / 1e6;
@@ -56,7 +59,10 @@ function findProofTime(swarm: ObservedSwarm, service: SwarmService, nowMs: numbe
   return times.length > 0 ? Math.max(...times) : Infinity;
 }
 
-/** Returns when a deploy that a pause has failed may be retried. That sends all halted updates again, so each must be fit. */
+/**
+ * Returns when a deploy that failed because Swarm paused an update may be retried, or Infinity. A retry resends all
+ * paused updates, so each of them must be ready.
+ */
 export function findContinuationTime(input: StackInput, attempt: Attempt | null): number {
   const paused = attempt?.lastFault?.code === 'UPDATE_PAUSED' ? listPausedUpdates(input, attempt) : [];
   if (paused.length === 0 || input.health.problems.some(({ code }) => code === 'UPDATE_ROLLED_BACK')) return Infinity;

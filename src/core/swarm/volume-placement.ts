@@ -33,7 +33,7 @@ export const listBindMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount & {
 /** A host folder belongs to one node as a volume does, so its absolute path can stand for a volume's name. */
 export const isHostPath = (name: string): boolean => name.startsWith('/');
 
-/** The same for a host folder and for a restore's copies of it. */
+/** Returns a key that is the same for a host folder and for the copies that a restore makes of it. */
 export const toFolderKey = (path: string): string => findHostPathOf(path) ?? path;
 
 export const describeData = (name: string): string => (isHostPath(name) ? name : `volume ${name}`);

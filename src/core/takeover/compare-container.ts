@@ -23,7 +23,7 @@ export interface Successor {
   readonly service: DesiredService;
   /** The ID of the image that it gets, if that is known before the deploy. */
   readonly imageId: string | undefined;
-  /** Its image is compared after the build. */
+  /** Set if the service's image is built, and so can be compared only after the build. */
   readonly isBuilt: boolean;
 }
 

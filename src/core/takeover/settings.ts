@@ -48,7 +48,10 @@ export interface RunningSettings {
   readonly container: ContainerSettings;
   /** What the container has from its image, unless it overrides it. */
   readonly image: ContainerSettings;
-  /** The settings that only show the values of variables, by their path in a Compose service. Sizes are in bytes, and times in nanoseconds. */
+  /**
+   * Further settings, which serve only to infer the values of variables, by their path in a Compose service. Sizes are
+   * in bytes, and times in nanoseconds.
+   */
   readonly others?: Readonly<Record<string, unknown>>;
 }
 

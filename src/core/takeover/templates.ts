@@ -16,7 +16,7 @@ export interface WrittenService {
 export const toVariables = (value: unknown): Readonly<Record<string, unknown>> =>
   Array.isArray(value) ? parseVariables(value.map(String)) : ((value ?? {}) as Record<string, unknown>);
 
-/** The quotes of a word do not reach the container. */
+/** Splits a command into words and drops their quotes, which do not reach the container. */
 const splitWords = (text: string): readonly string[] =>
   (text.match(/(?:"[^"]*"|'[^']*'|\$\{[^}]*\}|\S)+/g) ?? []).map((word) =>
     word.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'),
@@ -71,7 +71,7 @@ export function listTemplates(parts: readonly WrittenService[], running: Running
   return [...templates.values()];
 }
 
-/** Each is `SOURCE:TARGET`. */
+/** Returns each mount of a service as `SOURCE:TARGET`. */
 export const listWrittenMounts = ({ volumes }: UnknownMap): readonly string[] =>
   asList(volumes).map((volume) =>
     typeof volume === 'string' ? volume.replace(/:[a-zA-Z,]+$/, '') : `${asMap(volume).source}:${asMap(volume).target}`,

@@ -89,7 +89,8 @@ export class RemoteMarkers {
       );
       return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
     } finally {
-      // With a key that may not delete, the marker would make every writer wait until it expires. An empty one does not.
+      // If the credentials may not delete, the marker is emptied instead. Otherwise every writer would wait until it
+      // expires.
       await this.#objects
         .remove(key)
         .catch(() => this.#objects.write(key, new Uint8Array()))

@@ -99,7 +99,7 @@ export function openApiClient(
   const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets };
   const agent = new module.Agent(agentOptions);
   const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
-  // An agent forgets a connection once it is upgraded.
+  // Upgraded connections are tracked here so that they can be closed, because an HTTP agent forgets them.
   const hijacked = new Set<Socket>();
   // The certificates are read on first use, so that commands that need no engine work without them.
   let tls: TlsOptions | null = null;

@@ -58,7 +58,7 @@ export class FrameReader {
   #remainingBytes = 0;
   readonly #onBytes: Record<LogLine['stream'], ((bytes: Buffer) => void) | undefined>;
 
-  /** A stream that has a listener is not split into lines. */
+  /** The bytes of a stream that has a listener go to that listener, and are not split into lines. */
   constructor(stdout?: (bytes: Buffer) => void, stderr?: (bytes: Buffer) => void) {
     this.#onBytes = { stdout, stderr };
   }

@@ -16,7 +16,7 @@ export interface HelperBind {
 }
 
 export interface HelperSpec {
-  /** It is never pulled. */
+  /** The image must be on the node already, because it is never pulled. */
   readonly image: string;
   readonly binds: readonly HelperBind[];
   readonly capabilities: readonly string[];
@@ -24,7 +24,7 @@ export interface HelperSpec {
   readonly workDir?: string;
 }
 
-/** `role` is the value of the helper label. */
+/** `role` and `owner` become labels, which say what the container is for and which process created it. */
 export function buildCreateRequest(
   { image, binds, capabilities, workDir = '/' }: HelperSpec,
   { role, owner, command }: { readonly role: string; readonly owner: string; readonly command: readonly string[] },

@@ -18,13 +18,19 @@ import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './tem
 
 export { HELPER_TMP, type HelperBind } from './container-request.ts';
 
-/** The label's value for a helper that mounts a stack's data. It is observed, because it keeps a volume in use. */
+/**
+ * The helper label's value for a container that mounts a stack's data. Windlass watches such containers, because they
+ * keep a volume in use.
+ */
 const DATA_HELPER = 'payload';
 const COMMAND_TIMEOUT_MS = 10 * 60_000;
 /** The engine mounts a network volume when the container starts. */
 const MOUNT_TIMEOUT_MS = 15 * 60_000;
 const MAX_OUTPUT_BYTES = 512 * 1024 * 1024;
-/** These end a container whose connection was lost without the node noticing. A first backup can take days. */
+/**
+ * A container ends after this long, in case the node never notices that this process has gone. A first backup can take
+ * days.
+ */
 const MAX_LIFETIME = { [FILES_HELPER]: '1h', [DATA_HELPER]: '30d' };
 const LINGER = '10s';
 const KILL_TIMEOUT_MS = 5_000;
@@ -65,8 +71,8 @@ export interface HelperSession {
 /** A container with a stack's data mounted. */
 export interface DataHelper {
   /**
-   * Waits until the container no longer exists, because it blocks the removal of its volume. After failed work it throws
-   * only if the engine is unavailable, which is then the better explanation.
+   * Removes the container and waits until it is gone, because it blocks the removal of its volume. With `hasFailed`, it
+   * throws only if the engine is unavailable, which then explains the failure better than the work's own error.
    */
   remove(hasFailed: boolean): Promise<void>;
 }
@@ -175,8 +181,8 @@ export class HelperContainers {
     };
     try {
       await this.#create(name, DATA_HELPER, spec, command);
-      // Without its input attached, the engine leaves TLS's closing message unread, so it resets the connection and
-      // drops unsent output.
+      // Standard input is always attached. Otherwise the engine leaves TLS's closing message unread, and so resets the
+      // connection and drops unsent output.
       const query = { stream: true, stdin: true, stdout: true, stderr: true };
       socket = await client.hijack({ method: 'POST', path: `${path}/attach`, query, signal });
       waiting = await client.stream({ method: 'POST', path: `${path}/wait`, query: { condition: 'removed' }, signal });
@@ -214,7 +220,9 @@ export class HelperContainers {
     }
   }
 
-  /** It cannot be cancelled, or the container might appear after its removal. */
+  /**
+   * The request cannot be cancelled, because the container might then appear after the caller has tried to remove it.
+   */
   async #create(name: string, role: Role, spec: HelperSpec, command: readonly string[]): Promise<void> {
     const body = buildCreateRequest(spec, { role, owner: this.#owner, command });
     const limit = role === DATA_HELPER && { deadlineMs: COMMAND_TIMEOUT_MS };
@@ -224,8 +232,8 @@ export class HelperContainers {
   /** Starts a container that lives as long as the returned connection. The caller removes it after a failure. */
   async #startIdle(name: string, role: Role, spec: HelperSpec, signal?: AbortSignal): Promise<IncomingMessage> {
     const path = `/containers/${name}`;
-    // `cat` ends with the connection. The pause after it lets a running write finish.
-    // `timeout` must not be process 1, where that of GNU coreutils 9.10 exits at once.
+    // `cat` ends when the connection closes, and the pause after it lets a running write finish. `find` only starts the
+    // two, because the `timeout` of GNU coreutils 9.10 exits at once if it is process 1.
     const command = [
       ...['find', '/', '-maxdepth', '0', '-exec', 'timeout', MAX_LIFETIME[role], 'cat', ';'],
       ...['-exec', 'sleep', spec.binds.every(({ readOnly }) => readOnly) ? '0' : LINGER, ';'],

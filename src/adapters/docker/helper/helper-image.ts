@@ -14,7 +14,7 @@ export interface HelperImageOptions {
   readonly configured: string | null;
 }
 
-/** All nodes share one archive of each kind. */
+/** The helper image's archive of each kind, which all nodes share. */
 const archives = new Map<ImageKind, Promise<ImageArchive>>();
 
 export class HelperImage {
@@ -35,7 +35,7 @@ export class HelperImage {
     return pending;
   }
 
-  /** Throws the engine's error if it cannot tell. */
+  /** Whether the node can have a helper image. Throws the engine's error if that cannot be found out. */
   async isAvailable(): Promise<boolean> {
     return (await this.ensure().catch(ignoreCodes('HELPER_IMAGE_UNAVAILABLE'))) !== null;
   }

@@ -12,10 +12,10 @@ export const HELPER_PROGRAMS = [
   ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'sleep', 'stat', 'sync', 'test', 'timeout'],
 ] as const;
 
-/** Only the ports of an opened backup need bash, so a controller without it still gets an image. */
+/** Only the port forwarding of `windlass backups open` needs bash, so a controller without it still gets an image. */
 const OPTIONAL_PROGRAMS = ['bash'] as const;
 
-/** The other programs may also be those of uutils. */
+/** These programs must be GNU's. The others may also come from uutils, the Rust rewrite of coreutils. */
 export const GNU_PROGRAMS = ['tar', 'find', 'cp'] as const;
 
 /** Docker's name for the controller's CPU architecture. */

@@ -15,7 +15,10 @@ import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './tem
 const LOOPBACK = '127.0.0.1';
 /** Each connection costs three processes on the node. */
 const MAX_CONNECTIONS = 256;
-/** Ends a helper whose connection was lost without the node noticing. The next connection starts another one. */
+/**
+ * A relay helper ends after this long, in case the node never notices that this process has gone. The next connection
+ * starts a new helper.
+ */
 const MAX_LIFETIME_SECONDS = 24 * 60 * 60;
 const REMOVE_TIMEOUT_MS = 5_000;
 const NOBODY = '65534:65534';
@@ -38,7 +41,9 @@ interface Inspected {
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, { readonly IPAddress: string }>> | null };
 }
 
-/** `owner` identifies this process, so that a helper that it created and never started is removed later. */
+/**
+ * `owner` identifies this process in a label, so that a helper that was created but never started can be removed later.
+ */
 export const createPortRelay = (client: ApiClient, image: HelperImage, owner: string): PortRelay => ({
   listen: listenOnLoopback,
   open: (containerId, signal) => openRelay({ client, image, owner }, containerId, signal),
@@ -78,8 +83,8 @@ async function inspectRunning(client: ApiClient, id: string, signal: AbortSignal
 }
 
 /**
- * A published port leads to the container's own address, so that comes first: some servers listen only there, and
- * PostgreSQL asks for no password on loopback.
+ * Lists the addresses at which to try the target. The container's own addresses come before loopback, as for a
+ * published port: some servers listen only there, and PostgreSQL asks for no password on loopback.
  */
 async function listAddresses(client: ApiClient, target: Inspected, signal: AbortSignal): Promise<readonly string[]> {
   const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
@@ -171,7 +176,8 @@ async function relayConnection(
 function buildCreateRequest(image: string, containerId: string, owner: string): unknown {
   return {
     Image: image,
-    // `read` ends with the connection. As process 1, bash also reaps what the relayed connections leave behind.
+    // `read` returns when the connection to this process closes, which ends the container. As process 1, bash also
+    // reaps the processes that relayed connections leave behind.
     Entrypoint: ['bash', '-c', `read -r -t ${MAX_LIFETIME_SECONDS}`],
     Cmd: [],
     Env: ['LC_ALL=C'],

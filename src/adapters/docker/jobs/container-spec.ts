@@ -41,7 +41,10 @@ export interface JobContainerMount {
   readonly options: MountOptions;
 }
 
-/** A job never inherits its service's ports, labels, aliases, healthcheck or restart policy. Only a server gets its limits. */
+/**
+ * A job never inherits its service's ports, labels, aliases, healthcheck or restart policy. It gets the service's
+ * memory and CPU limits only with `isExpendableServer`.
+ */
 export interface JobContainerSpec {
   readonly name: string;
   readonly image: string;

@@ -1,4 +1,4 @@
-// Connects a person's streams to a command in a container.
+// Connects the user's terminal, or plain input and output streams, to a command in a container.
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
@@ -24,7 +24,8 @@ export async function connectTerminal(
     (bytes) => stdout.write(bytes),
     (bytes) => stderr.write(bytes),
   );
-  // A command may exit before it has read its input. The failed write would destroy the socket, with the unread output.
+  // Write errors are ignored, because a command may exit before it has read its input. A failed write would destroy the
+  // socket, and with it the output that has not been read yet.
   const write = socket._write.bind(socket);
   Object.assign(socket, { _writev: null });
   socket._write = (chunk, encoding, done) => write(chunk, encoding, (error) => error || done());
@@ -37,7 +38,7 @@ export async function connectTerminal(
     }
   } catch (cause) {
     signal.throwIfAborted();
-    // Such a command also resets the connection.
+    // A command that exits without reading its input resets the connection. That is no error if all output was read.
     if (socket.readableLength > 0 || !['EPIPE', 'ECONNRESET'].includes((cause as NodeJS.ErrnoException).code ?? ''))
       throw createLossFault(cause);
   } finally {

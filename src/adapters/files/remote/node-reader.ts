@@ -24,7 +24,7 @@ export type Lstat = (path: string) => Promise<NodeStats | null>;
 
 /** The fractions of seconds come from the readable times, because uutils ignores or rounds a precision such as `%.9Z`. */
 const STAT_FORMAT = '%n\\0%f %s %i %u %g %h,%Y %y,%Z %z,%W %w\\0';
-/** The wording of the GNU programs, of which only `find` is sure to be one. */
+/** How GNU programs report a missing path. Only `find` is sure to be GNU's. */
 const MISSING = /: (?:No such file or directory|Not a directory|Too many levels of symbolic links)$/;
 const MAX_LINK_HOPS = 40;
 const MAX_BATCH_BYTES = 32n * 1024n * 1024n;
@@ -159,7 +159,8 @@ export class NodeReader {
     const unanswered = paths.filter((path) => !answered.has(NODE_ROOT + path));
     if (command[0] !== 'stat' || result.exitCode !== SOME_FAILED || unanswered.length === 0)
       throw this.#createFault(failure);
-    // Another `stat` has other words for a missing file, so `find` has to confirm that these are missing.
+    // A `stat` that is not GNU's reports a missing file in other words, so `find` has to confirm that these paths are
+    // missing.
     const [existing] = await this.#query(['-I{}', 'find', '{}', '-maxdepth', '0', '-print0'], unanswered);
     if (existing) throw this.#createFault(failure);
     return fields;

@@ -80,7 +80,7 @@ export class RemoteHostFiles implements HostPaths {
       yield toEntry('', root.stats);
       if (root.stats.isDirectory())
         for await (const entry of walkRemote(reader, root.path, (below) => getBaseName(below) === '.git')) {
-          // The walk is breadth first, so the path's own entries are complete by then.
+          // The walk is breadth first, so at the first nested entry all direct entries have been yielded.
           if (isShallow && entry.path.includes('/')) return;
           yield toEntry(entry.path, entry.stats);
         }

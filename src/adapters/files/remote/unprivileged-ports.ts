@@ -1,5 +1,5 @@
-// The file ports of a process without root on the engine's own host. It handles its own files itself, and those of
-// other users through helper containers, as on another host.
+// File access for a Windlass that runs without root on the engine's own host. It reads and writes its own files
+// directly, and reaches those of other users through helper containers, as it does on a remote node.
 import { access, constants, lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
@@ -42,7 +42,7 @@ const listPaths = ({ files, before }: FilesInput): readonly string[] => [
   ...Object.keys(before),
 ];
 
-/** Returns a function that repeats a call on `remote` if this user was refused. */
+/** Returns a function that makes a call on `local`, and repeats it on `remote` if permission was denied. */
 const createFallback =
   <Port>(local: Port, remote: Port, helper: HelperAccess) =>
   <T>(call: (port: Port) => Promise<T>, retry = call): Promise<T> =>
@@ -56,14 +56,20 @@ export function openUnprivilegedFiles(local: Files, node: RemoteNode, helper: He
   const selectReader = async (directory: string, paths: readonly string[]): Promise<Files> =>
     (await isAny(isUnreadable, directory, paths)) && (await helper.isAvailable()) ? remote : local;
 
-  /** This is decided in advance, because a refusal in the middle of a write would leave half of the files changed. */
+  /**
+   * The helper is chosen before the first write, because a denial halfway through would leave half of the files
+   * changed.
+   */
   async function needsHelper(input: Parameters<Files['materialize']>[0]): Promise<boolean> {
     const { directory, writable = [] } = input;
     for (const { user } of writable) if (user && user.uid !== (await helper.readOwnUser()).uid) return true;
     return await isAny(isForeign, directory, listPaths(input));
   }
 
-  /** Runs work that may save copies as root, and then gives them to this user, who is told to look at them. */
+  /**
+   * Runs work that may save copies of edited files to `saveTo` as root. The copies are then given to this process's
+   * user, who is told to look at them.
+   */
   async function withSavedCopies<T>(saveTo: string | undefined, work: () => Promise<T>): Promise<T> {
     const stackDir = saveTo && node.findStackDir(saveTo);
     if (!saveTo || !stackDir) return await work();
@@ -71,7 +77,7 @@ export function openUnprivilegedFiles(local: Files, node: RemoteNode, helper: He
     const readChangeTime = async () => (await lstat(saveTo).catch(nullIfAbsent))?.ctimeMs;
     const before = await readChangeTime();
     const { uid, gid } = await helper.readOwnUser();
-    // A file with further names may still be a service's.
+    // Files with several hard links keep their owner, because a service may still use them under another name.
     const chown = ['(', '-type', 'd', '-o', '-links', '1', ')', '-execdir', 'chown', '-h', `${uid}:${gid}`, '{}', '+'];
     const steps = [{ folder: '', actions: [runProgram('find', '.', ...chown)] }];
     try {

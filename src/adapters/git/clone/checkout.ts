@@ -35,7 +35,7 @@ export async function openCheckout(folder: string): Promise<Checkout> {
     submoduleFiles: all.filter((path) => !oids.has(path)),
     links: staged.filter((entry) => entry.startsWith('120000 ')).map(getPath),
     untracked,
-    // Asking git would run the repository's filters.
+    // The file is hashed here, because asking git would run the repository's filters.
     isEdited(this: Checkout, path) {
       const oid = oids.get(path);
       if (oid === undefined || this.links.includes(path) || typeof this.read(path) !== 'string') return false;

@@ -11,7 +11,7 @@ export async function createFile(path: string, bytes: Uint8Array, owner: Checkou
       await lchown(folder, owner.uid, owner.gid);
   const file = await open(path, 'wx');
   try {
-    // A network file system may have given the file that owner, and refuse a change.
+    // A network file system may already have given the file to the checkout's owner, and may refuse a chown.
     if (owner && (await file.stat()).uid !== owner.uid) await file.chown(owner.uid, owner.gid);
     await file.writeFile(bytes);
   } finally {

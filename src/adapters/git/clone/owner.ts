@@ -10,7 +10,7 @@ const LOOKUP_MS = 20_000;
 const SESSION_VARIABLES = ['SSH_AUTH_SOCK', 'XDG_RUNTIME_DIR', 'DBUS_SESSION_BUS_ADDRESS'];
 /** These variables may name folders that only root can enter. */
 const FOLDER_VARIABLES = ['XDG_CONFIG_HOME', 'XDG_CACHE_HOME', 'XDG_RUNTIME_DIR', 'GNUPGHOME'];
-/** A launcher or a shell may stand between sudo and this program. */
+/** How many parent processes are searched for sudo, since a launcher or a shell may stand between it and Windlass. */
 const MAX_ANCESTORS = 4;
 
 /** Returns the `.git` of the checkout that contains the folder, or null. */
@@ -59,7 +59,10 @@ async function readOutput(run: Run, program: string, args: readonly string[]): P
   }
 }
 
-/** The sudo process still has the environment of its caller. Only programs that run as that caller get these values. */
+/**
+ * Reads the login session's variables from the sudo process, which still has the environment of the user who called it.
+ * Only programs that run as that user get these values.
+ */
 async function readCallerSession(): Promise<Record<string, string>> {
   const read = (pid: number, file: string): Promise<string> => readFile(`/proc/${pid}/${file}`, 'utf8').catch(() => '');
   for (let pid = process.ppid, depth = 0; pid > 1 && depth < MAX_ANCESTORS; depth++) {

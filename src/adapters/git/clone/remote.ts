@@ -138,7 +138,10 @@ class GitRemote implements CloneRemote {
     if (commands.length > 0) await this.#git.run(['update-ref', '--stdin'], commands.join(''));
   }
 
-  /** Git cannot ask for a password here. A refusal of the operator's own login is final, and no other is tried. */
+  /**
+   * Runs a fetch or push. Git cannot ask for a password here, so `findLogin` supplies one if the operator has none
+   * stored. If the operator's own login is refused, no other is tried.
+   */
   async #transfer(args: readonly string[]): Promise<Pick<RunOutput, 'exitCode' | 'stderr'>> {
     const result = await this.#runGit(args);
     const lacksLogin = result.exitCode !== 0 && /could not read (?:Username|Password)/.test(result.stderr);

@@ -28,7 +28,7 @@ const INHERITED_VARIABLES = [
   'SSH_ASKPASS',
   'SSH_ASKPASS_REQUIRE',
   'SSH_SK_PROVIDER',
-  // macOS selects its git with the first, and WSL starts a signing program of Windows with the second.
+  // macOS selects its git with DEVELOPER_DIR, and WSL needs WSL_INTEROP to start a signing program of Windows.
   'DEVELOPER_DIR',
   'WSL_INTEROP',
   'GNUPGHOME',

@@ -19,7 +19,7 @@ export interface RemoteOptions {
   readonly run: Run;
   readonly credentials: (() => Promise<Credentials>) | undefined;
   readonly network: Readonly<Record<string, string>> | undefined;
-  /** Confines redirects further, also those of a fetch without credentials. */
+  /** A further check that each redirect must pass, even in a fetch without credentials. */
   readonly mayRedirectTo?: (url: string) => boolean;
 }
 

@@ -61,7 +61,8 @@ export class PackedObjects {
   #open(objectsDir: string): { fs: import('isomorphic-git').PromiseFsClient; gitdir: string; cache: object } | null {
     const packDir = join(objectsDir, 'pack');
     const names = new Set(listDirectory(packDir));
-    // Each fetch adds a pack, which holds far more memory than it is charged. The caller starts over with an empty cache.
+    // The cache must not keep a pack that git has removed: each fetch adds a pack, and each holds far more memory than
+    // the cache counts for it. After this error, the caller starts over with an empty cache.
     for (const path of this.#indexes.keys())
       if (path.startsWith(packDir) && !names.has(basename(path))) throw new Error('a cached pack was removed');
     // While git adds or removes a pack, one of its two files can be missing.

@@ -42,7 +42,10 @@ export async function findOrigin(
   });
 }
 
-/** A link must not lead to another repository of the host. */
+/**
+ * Returns the submodule's folder if it is checked out. Symlinks are refused, since one could lead to any repository of
+ * the host.
+ */
 async function findCheckedOut(checkout: string, path: string): Promise<string | null> {
   const folder = join(await realpath(checkout).catch(() => checkout), path);
   const dotGit = join(folder, '.git');

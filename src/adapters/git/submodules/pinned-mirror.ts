@@ -1,5 +1,5 @@
-// The commits that were pinned from one repository, without their history. All are kept, like the fleet's own commits, so
-// that a heal or a rollback does not need that repository.
+// A mirror of the commits that the fleet has pinned as submodules from one repository, without their history. No commit
+// is ever dropped, so that a heal or a rollback works while that repository is unreachable.
 import { Semaphore } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Listing } from '../../../core/state/listing.ts';

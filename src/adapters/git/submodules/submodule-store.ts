@@ -9,7 +9,9 @@ import type { Source, SubmodulePin } from '../../../ports/source.ts';
 import type { Origin } from './origins.ts';
 import { PinnedMirror, type PinnedMirrorOptions } from './pinned-mirror.ts';
 
-/** A server that has failed before must not delay the other stacks on every poll. */
+/**
+ * How long to wait for a fetch that has failed before, so that a broken server does not delay all stacks on every poll.
+ */
 const RETRY_WAIT_MS = 3_000;
 
 export interface SubmoduleStoreOptions extends PinnedMirrorOptions {
@@ -20,9 +22,12 @@ export interface SubmoduleStoreOptions extends PinnedMirrorOptions {
 interface Attempt {
   readonly ended: Promise<void>;
   readonly startedAtMs: number;
-  /** Set when the attempt has ended. */
+  /**
+   * The store's retry round in which the attempt failed. The fetch is tried again once `permitRetries` starts a new
+   * round.
+   */
   round?: number;
-  /** Until it has ended, the failure of the attempt before. */
+  /** Why the attempt failed. While it is still running, this is the failure of the previous attempt. */
   failure: Fault | undefined;
 }
 
@@ -39,7 +44,10 @@ export class SubmoduleStore {
     this.#parent = parent;
   }
 
-  /** A store for unmerged commits. It reads this one, and fetches into its own folder. */
+  /**
+   * Returns a store for the submodules of unmerged commits. It reads this store's mirrors too, but fetches only into
+   * `dir`.
+   */
   borrow(dir: string, fetchBytes: number, fetchMs: number): SubmoduleStore {
     const limits = { ...this.#options.limits, fetchBytes, fetchMs };
     return new SubmoduleStore({ ...this.#options, dir, limits }, this);
@@ -62,9 +70,12 @@ export class SubmoduleStore {
     throw attempt.failure ?? new Fault('SUBMODULE_PENDING', 'its fetch has not finished yet');
   }
 
-  /** Reads a file of the repository or of any submodule. A miss is slow, so the search starts where the last one ended. */
+  /**
+   * Reads a file of the repository or of any submodule. Asking a mirror that lacks the file is slow, so the mirror that
+   * had the previous file is asked first.
+   */
   async blob(oid: string, maxBytes: number, readOwn: Source['blob']): Promise<Uint8Array> {
-    // A mirror that is still being created is unreachable.
+    // A mirror that is still being created throws GIT_UNREACHABLE, which counts as not having the file.
     const read = (mirror?: PinnedMirror) =>
       mirror?.blob(oid, maxBytes).catch(ignoreCodes('GIT_OBJECT_MISSING', 'GIT_UNREACHABLE'));
     const likely = await read(this.#lastHit);
@@ -111,7 +122,8 @@ export class SubmoduleStore {
         () => void this.#attempts.delete(key),
         (error: unknown) => {
           const fault = asFault(error, 'FILES_FAILED');
-          // Git's text has timings in it, and each new text would count as a change of the fleet.
+          // The first failure with each code is kept. Git's messages contain timings, and each new text would count as
+          // a change of the fleet.
           if (fault.code !== attempt.failure?.code) attempt.failure = fault;
           attempt.round = root.#round;
         },

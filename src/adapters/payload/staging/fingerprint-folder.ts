@@ -24,7 +24,10 @@ const MAX_CHANGED_PATHS = 10;
 const MAX_SHOWN_PATH_LENGTH = 200;
 /** SQLite extends its `-shm` file in steps of this size. */
 const SQLITE_INDEX_BYTES = 32 * 1024;
-/** Any further database counts as changed when it is read. */
+/**
+ * The most SQLite databases that are tracked. For any further one, a reader's write to its `-shm` file counts as a
+ * change.
+ */
 const MAX_SQLITE_FILES = 10_000;
 
 type Command = readonly [string, ...string[]];
@@ -72,8 +75,9 @@ export async function fingerprintFolder(
     entryCount,
     newestChangeMs,
     changedPaths: scan.listChangedPaths(),
-    // Only this host's reboots are noticed. After its clock was set back, a later write could get a ctime that its file
-    // already has.
+    // A later backup may rely on the fingerprint only for a folder on this host, since a reboot of another node would
+    // go unnoticed. No ctime may lie in the future either: after the clock was set back, a later write could get the
+    // ctime that its file already has.
     isReusable: !streamInHelper && tarBytes >= minReusableBytes && newestChangeMs < Date.now() + 1,
     awaitBarrier: () =>
       passBarrier().then(
@@ -160,7 +164,8 @@ class FolderScan {
   /** Returns the digest. */
   end(context: string): string {
     if (this.#rest !== '' || this.entryCount === 0) throw new Fault('PAYLOAD_FAILED', 'the scan is incomplete');
-    // SQLite's readers write to the `-shm` file, and whoever opens the database first rebuilds it from the `-wal` file.
+    // A `-shm` file counts only if it has no `-wal` file beside it. Even SQLite's readers write to the `-shm` file, and
+    // whoever opens the database first rebuilds it from the `-wal` file.
     for (const [database, entry] of this.#sqliteIndexes) if (!this.#sqliteLogs.has(database)) this.#add(entry);
     return this.#hash.update(context).digest('hex');
   }

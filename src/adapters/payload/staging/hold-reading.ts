@@ -1,4 +1,4 @@
-// Keeps a payload on the local disk until the services are back, because a stopped one may be what the upload needs,
+// Buffers backup data on the local disk until the stopped services run again, because the upload may need one of them,
 // such as the host's DNS server. The file is encrypted with a key that only this process has, since the data may come
 // from an encrypted disk and go to an encrypted store.
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';

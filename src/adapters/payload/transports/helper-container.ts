@@ -202,7 +202,7 @@ export function openHelperContainerTransport(options: {
           ...(target ? [toBind(target, MOUNT_POINT, 'write')] : []),
           toBind(source, SOURCE_MOUNT_POINT, 'read'),
         ];
-        // Paths that a restore keeps may be device nodes.
+        // MKNOD is added, because the excluded paths that a restore keeps may include device nodes.
         const capabilities = [...WRITE_CAPABILITIES, 'MKNOD'];
         const spec = { image: commandImage, binds, capabilities, workDir: SOURCE_MOUNT_POINT };
         return runCommand(spec, command, describeRun(command, source), signal);

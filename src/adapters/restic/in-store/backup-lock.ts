@@ -8,7 +8,7 @@ import { getField } from '../output.ts';
 import { ID } from '../repository-files.ts';
 import type { RepositoryKey } from '../repository-key.ts';
 
-/** restic renews its locks at this interval, and treats them as stale after the second one. */
+/** restic renews its locks every RENEW_MS, and treats a lock as stale after STALE_MS. */
 const RENEW_MS = 5 * 60_000;
 const STALE_MS = 30 * 60_000;
 
@@ -36,7 +36,7 @@ export async function holdBackupLock(files: RepositoryFiles, key: RepositoryKey)
     clearInterval(timer);
     await remove(await current);
   };
-  // Each side writes its lock before it looks for others, so at least one of them gives way.
+  // A backup and a prune each write their lock before they look for other locks, so at least one of them gives way.
   await assertNotPruned(files, key).catch(async (error: unknown) => {
     await release();
     throw error;

@@ -31,7 +31,10 @@ export async function openBackupWriter(
     if (!opened.has(node)) opened.set(node, openRepository(getRepository(node), signal));
     return opened.get(node)!;
   };
-  /** The record comes before the first pack, and a writer that is only a probe leaves none. */
+  /**
+   * Records the run as `running` before its first upload. `open` does not, so a writer that is opened only to check the
+   * repository leaves no record.
+   */
   const begin = async (node: string, signal: AbortSignal): Promise<OpenRepository> => {
     const found = await open(node, signal);
     await found.repository.records.put('running', run, stack);

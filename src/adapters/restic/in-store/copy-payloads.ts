@@ -78,7 +78,7 @@ async function copyTrees(
 ): Promise<number> {
   const { records, options } = repository;
   await records.put('running', randomBytes(16).toString('hex'), stack);
-  // If no manifest follows, the next prune removes these.
+  // Each snapshot counts as unneeded until a manifest names it, so that the next prune cleans up after a failed copy.
   for (const { restic } of payloads) await records.put('unneeded', restic.snapshot);
   let sizeBytes = 0;
   for (const group of Map.groupBy(trees, ({ files }) => files.url).values())
@@ -101,12 +101,12 @@ async function dropDamagedCopies(
   damaged: readonly NodePayload[],
   { source, signal }: CopyInput,
 ): Promise<void> {
-  // A damaged copy is given up only for an intact one, because some of it may be readable.
+  // The source is verified before a damaged copy is dropped, because part of that copy may still be readable.
   for (const payload of damaged) await source.verify?.(payload, 'full', signal);
   await repository.records.put('flag', 'damaged');
   const isDone = await repository.useAlone(COLLECT_LOCK_TIMEOUT_MS, signal, async (session) => {
     await repository.mend(session);
-    // restic does not copy a snapshot twice.
+    // The damaged snapshots are forgotten, because restic skips a snapshot that it has copied before.
     const ids = (await repository.listSnapshots(signal))
       .filter((copy) => damaged.some(({ restic }) => isSnapshotAt(copy, restic)))
       .map(({ id }) => id);

@@ -7,7 +7,7 @@ import { openMemoryFiles } from './memory-files.ts';
 
 /**
  * The files are prepared in memory and the config is written last, so a crash leaves no half-made repository. The new
- * repository cuts files where `model` does, so that a backup shares data with the snapshots that were copied from there.
+ * repository takes the chunker parameters of `model`, so that a backup shares data with snapshots copied from there.
  */
 export async function createRepository(
   options: SessionOptions,
@@ -21,7 +21,7 @@ export async function createRepository(
   const init = (source?: ResticSource) => StoreSession.use(draft, signal, ({ restic }) => restic.init(signal, source));
   await (model ? StoreSession.use({ ...draft, files: model }, signal, ({ source }) => init(source)) : init());
   await useQuickKey(draft.files);
-  // Another controller may have been faster.
+  // Another controller may have created the repository in the meantime.
   if ((await files.getSize('config')) !== null) return;
   // A key without a config is from an interrupted attempt, and restic would try to open the repository with it.
   for (const { name } of await files.list('keys/')) await files.remove(`keys/${name}`);

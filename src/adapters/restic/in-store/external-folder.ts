@@ -1,6 +1,6 @@
-// Lets restic walk folders into the repository of `archives.restic`, if that is a folder on this host. The controller's
-// own node uses that repository, and each other node gets one below it with the same password. A node is shown the key
-// of its own repository, wrapped in memory with an empty password, and never learns the real password.
+// Backs up volumes and folders with restic into the repository of `archives.restic`, if that is a folder on this host.
+// The controller's own node uses that repository, and each other node gets one below it with the same password. A node
+// is shown the key of its own repository, wrapped in memory with an empty password, and never learns the real password.
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -35,7 +35,7 @@ export function openExternalRepositories(folder: ExternalFolder | null, options:
   const locate = (node: string): string => join(requireFolder().path, node === LOCAL_NODE ? '' : NODES_FOLDER + node);
   const openRestic = (node: string): Restic =>
     new Restic({ ...options, repository: locate(node), passwordFile: requireFolder().passwordFile });
-  /** By the digest of each repository's config. */
+  /** The key files with an empty password that nodes are shown, by the digest of each repository's config. */
   const keys = new Map<string, RepositoryFiles>();
 
   function openFiles(node: string): RepositoryFiles {
@@ -54,7 +54,7 @@ export function openExternalRepositories(folder: ExternalFolder | null, options:
       ...files,
       async getSize(path) {
         const sizeBytes = await (await choose(path)).getSize(path);
-        // A disk that is not mounted says nothing about the snapshots on it.
+        // If the whole repository is absent, its disk may not be mounted, so the file must not be reported as lost.
         if (sizeBytes === null && (await openFolderFiles(locate(LOCAL_NODE)).getSize('config')) === null)
           throw new Fault('REPOSITORY_REFUSED', `there is no restic repository at ${locate(LOCAL_NODE)}`);
         return sizeBytes;

@@ -7,7 +7,10 @@ import { openMemoryFiles } from './memory-files.ts';
 
 const INDEXED_PACK = /"id":"([0-9a-f]{64})","blobs"/g;
 
-/** restic is shown a repository with only those packs, so it reads and deletes nothing else. No backup may be running. */
+/**
+ * restic sees a repository with only the unindexed packs, so it reads and deletes nothing else. No backup may be
+ * running.
+ */
 export async function indexLeftoverPacks(options: SessionOptions, signal: AbortSignal): Promise<void> {
   const { files } = options;
   const packs = await listUnindexedPacks(files, signal);

@@ -21,20 +21,23 @@ import { RepositoryRecords } from './repository-records.ts';
 const POLL_MS = 200;
 const PROBE = `${TEMP_FOLDER}probe`;
 
-/** A copy gets a new ID, and remembers the first one. */
+/**
+ * Whether the snapshot is the one at `location`, or a copy of it. restic gives a copy a new ID, and keeps the first in
+ * `original`.
+ */
 export const isSnapshotAt = ({ id, original, tree }: ResticSnapshot, location: ResticLocation): boolean =>
   (id === location.snapshot || original === location.snapshot) && tree === location.tree;
 
 export interface NodeOptions extends SessionOptions {
   /** The local directory of the records and locks. */
   readonly directory: string;
-  /** Creates the repository in another way than without a password. */
+  /** Replaces the default way to create the repository, which sets no password. */
   readonly create: ((signal: AbortSignal) => Promise<void>) | undefined;
 }
 
 export class NodeRepository {
   readonly records: RepositoryRecords;
-  /** For commands that need the shared lock. */
+  /** The session options for restic commands that run under the lock from `share`. */
   readonly options: SessionOptions;
   readonly #files: RepositoryFiles;
   readonly #createOther: NodeOptions['create'];
@@ -67,7 +70,7 @@ export class NodeRepository {
     return await (await RepositoryKey.open(this.#files)).listSnapshots(signal);
   }
 
-  /** Waits for a prune that is running, and keeps the next one away. */
+  /** Takes the shared lock. It waits for a running prune, and no prune can start until the lock is released. */
   async share(signal: AbortSignal | undefined): Promise<HeldLock> {
     const lock = await this.#lock('users', 'shared', WRITE_LOCK_TIMEOUT_MS, signal);
     if (lock !== null) return lock;
@@ -109,8 +112,8 @@ export class NodeRepository {
   }
 
   /**
-   * restic reuses only the data that its index lists. So the packs of an interrupted run are added to it, and damaged
-   * ones are taken out. It needs the session of `useAlone`.
+   * Adds the packs of interrupted runs to the index and takes damaged packs out of it, because restic reuses exactly
+   * the data that its index lists. `session` must come from `useAlone`.
    */
   async mend(session: StoreSession): Promise<void> {
     const runs = await this.#listUnindexedRuns();
@@ -154,7 +157,10 @@ export class NodeRepository {
     }
   }
 
-  /** restic would respect the lock of a killed process for half an hour, unless it has the same host name. */
+  /**
+   * Wraps the repository's files to record each lock that restic writes, so that it can be removed after a crash.
+   * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name.
+   */
   #recordLocks(kind: 'shared-lock' | 'exclusive-lock'): RepositoryFiles {
     const files = this.#files;
     const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
@@ -176,7 +182,10 @@ export class NodeRepository {
     };
   }
 
-  /** The caller's lock on this host must prove that their holders have ended. */
+  /**
+   * Removes the restic locks that this controller has recorded. The caller must hold a lock on this host which proves
+   * that the processes that wrote them have ended.
+   */
   async #removeOwnLocks(kind: 'shared-lock' | 'exclusive-lock'): Promise<void> {
     for (const id of await this.records.list(kind)) {
       await this.#files.remove(`locks/${id}`).catch(ignoreCodes('ARCHIVE_DENIED'));

@@ -90,7 +90,7 @@ export async function openExportedSnapshots(
   };
 }
 
-/** Returns the IDs of the copies, by the IDs in the manifests. */
+/** Maps each snapshot ID in the manifests to the ID of that snapshot's copy in `files`. */
 async function findSnapshots(
   files: RepositoryFiles,
   payloads: readonly NodePayload[],

@@ -16,7 +16,7 @@ export const formatStackTag = (stack: string): string => `stack=${stack}`;
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
   readonly listReferenced: () => Promise<ReadonlySet<string>>;
-  /** A full store needs its space more than a first backup needs its progress. */
+  /** If the store is full, the data of an interrupted first backup is deleted instead of kept for the next attempt. */
   readonly isStoreFull: () => Promise<boolean>;
 }
 
@@ -59,7 +59,7 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
-  // restic would remove the packs that no snapshot names yet.
+  // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
   if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
     await session.runLocking(() => restic.prune({ signal }));
     for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);

@@ -12,7 +12,10 @@ import { collectBuffers } from '../../process/collect-buffers.ts';
 import { getField } from '../output.ts';
 import type { StoreSession } from '../store-session.ts';
 
-/** `restic find` prints one JSON document, in which each entry starts like this. No string can contain it. */
+/**
+ * `restic find` prints one JSON document, in which each entry starts with this text. It cannot occur inside a JSON
+ * string, where quotes are escaped.
+ */
 const ENTRY_START = '{"path":';
 const DOCUMENT_END = /\],"hits":\d+,"snapshot":"[0-9a-f]{64}"\}\]\s*$/;
 const MAX_ENTRY_LENGTH = 1024 * 1024;
@@ -33,7 +36,7 @@ const SPECIAL_BITS = [
 ] as const;
 
 export interface TreeEntry extends TarEntry {
-  /** Equal for the names of one file. Null unless the entry is a file with several names. */
+  /** Equal for all hard links to one file. Null unless the entry is a file with several links. */
   readonly inode: string | null;
 }
 
@@ -71,7 +74,8 @@ export async function scanTree(
   path: string,
   { onEntry, onContent }: EntryVisitor,
 ): Promise<void> {
-  // restic's tar has neither the selected entry itself, nor hard links, pipes and devices.
+  // The tar of `restic dump` lacks the selected entry itself, hard links, pipes and devices, so those come from the
+  // listing.
   let top: TreeEntry | undefined;
   const inodes = new Map<string, string>();
   const contentless = new Set<string>();
@@ -80,7 +84,7 @@ export async function scanTree(
     if (!top || !hasContent) onEntry(entry, { extents: null });
     top ??= entry;
     if (!hasContent) contentless.add(entry.path);
-    // Two different names may look the same after such a replacement.
+    // Names that are not UTF-8 are left out, because two of them may look the same once their bad bytes are U+FFFD.
     if (entry.inode !== null && !entry.path.includes('\ufffd')) inodes.set(entry.path, entry.inode);
   }
   if (top?.type !== 'file' && top?.type !== 'directory') return;

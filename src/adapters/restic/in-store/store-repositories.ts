@@ -92,7 +92,8 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
       if (node === undefined) continue;
       const records = this.#openRecords(node);
       for (const { snapshot } of ofNode) await records.delete('unneeded', snapshot);
-      // The stack's earlier attempts have ended too, and the next prune removes what this one did not reuse.
+      // Earlier attempts to back up the stack count as finished too. The next prune removes the data that was not
+      // reused.
       const runs: string[] = [];
       for (const run of await records.list('running'))
         if ((await records.read('running', run))?.text === stack) runs.push(run);
@@ -212,7 +213,10 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     }
   }
 
-  /** A prune rewrites packs, which a reader would take for damage. Throws ARCHIVE_MISSING. */
+  /**
+   * Finds the snapshot and takes the shared lock, because a prune rewrites packs, which a reader would take for damage.
+   * Throws ARCHIVE_MISSING.
+   */
   async #hold(location: ResticLocation | undefined, signal: AbortSignal | undefined) {
     const node = location?.node;
     if (location === undefined || node === undefined)
@@ -232,7 +236,10 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   }
 }
 
-/** restic never writes data that its index lists, so the next backup must repair the repository first. */
+/**
+ * Flags the repository if the error is ARCHIVE_DAMAGED, so that the next backup repairs it first. Otherwise restic
+ * would reuse the damaged data, since its index still lists it.
+ */
 async function noteDamage({ records }: NodeRepository, error: unknown): Promise<unknown> {
   if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await records.put('flag', 'damaged').catch(() => {});
   return error;

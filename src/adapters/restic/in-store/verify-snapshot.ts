@@ -1,4 +1,5 @@
-// Checks that a snapshot can be read. restic compares each piece with its digest, and the tree ID covers all of those.
+// Checks that a snapshot can be read. restic compares each blob with its digest, and the tree ID covers all those
+// digests.
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import type { SnapshotCheck, VerificationDepth } from '../../../ports/blob-repository.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
@@ -12,9 +13,12 @@ const SMALL_ENTRIES = 5_000;
 /** A sample has this share of the snapshot's size, but at least the minimum. */
 const SAMPLE_SHARE = 1 / 30;
 const MIN_SAMPLE_BYTES = 1024 ** 3;
-/** restic cannot divide a repository further. */
+/** The most parts into which `restic check` can divide a repository. */
 const MAX_PARTS = 256;
-/** Whole packs are much faster to read than single files, which outweighs reading those of other snapshots too. */
+/**
+ * A full check reads the whole repository if that is at most this many times the snapshot's size, because whole packs
+ * are much faster to read than single files.
+ */
 const MAX_OVERREAD = 4;
 
 /** The caller holds the shared lock. Throws ARCHIVE_DAMAGED. */

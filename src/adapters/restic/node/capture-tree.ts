@@ -28,11 +28,15 @@ const EXIT_INCOMPLETE = 3;
 /** What restic reports about an entry that was deleted or replaced after its folder was listed. */
 const VANISHED =
   /no such file or directory$|not a directory$|too many levels of symbolic links$|changed type, refusing to archive$/;
-/** A repair has dropped damaged data of the parent from the index. restic then reads the files again. */
+/** What restic reports if a repair has dropped damaged data of the parent snapshot. It then reads the files again. */
 const PARENT_INCOMPLETE = /^tree \w+ is not known; |not found in the repository index; storing the file again$/;
-/** Reading this much again is quicker than taking single files out of the parent. */
+/**
+ * Reading up to this much again is quicker than rewriting the parent snapshot without the files that may have changed.
+ */
 const SMALL_BYTES = 32 * 1024 * 1024;
-/** Data that should hold still gets this many passes, because a program on the host may write to it now and then. */
+/**
+ * The most passes over data that must not change while it is read. A program on the host may write to it now and then.
+ */
 const MAX_ATTEMPTS = 3;
 /** The latest date that `find` can compare with everywhere. */
 const NEVER_MS = 2 ** 33 * 1000;
@@ -40,13 +44,15 @@ const NEVER_MS = 2 ** 33 * 1000;
 export interface CapturedPlace {
   readonly location: PayloadLocation;
   readonly ownerBase: OwnerBase | null;
-  /** Throws if the mounted data may not be the place's. */
+  /** Throws if what the helper container has mounted may not be the data of this volume or folder. */
   assertSameData(signal: AbortSignal): Promise<void>;
-  /** Receives the container for other scans of the place, and null when it is removed. */
+  /**
+   * Offers the helper container for other scans of the same data. It is called with null when the container is removed.
+   */
   share(helper: Pick<ResticHelper, 'stream'> | null): void;
 }
 
-/** Returns the reason instead, if restic cannot walk the place. */
+/** Returns an `obstacle` with the reason if restic cannot back up this volume or folder. */
 export async function openTreeCapture(
   node: ResticNode,
   place: CapturedPlace,
@@ -155,7 +161,8 @@ class ResticCapture implements TreeCapture {
       if (allowChanging) onChanged?.(`./${path}`);
     };
 
-    // After a sync, the next write through mmap sets a ctime. Without writers, it need only end before they resume.
+    // The file system is synced, because the next write through mmap then updates the file's ctime. If the writers are
+    // stopped, the sync can run beside restic, and only has to end before they start again.
     const syncing = endOthersOnFailure(helper.sync(run));
     const doubtful = new DoubtfulFiles();
     const changed = parent?.inUse ? { ...parent.inUse, onFile: doubtful.add.bind(doubtful) } : null;
@@ -178,7 +185,7 @@ class ResticCapture implements TreeCapture {
     const [, scan, walk] = await awaitAll([syncing, scanning, endOthersOnFailure(walkAfterBarrier())]).catch(
       (error: unknown) => Promise.reject(failed.signal.reason ?? error),
     );
-    // This can only lie before the pass's true start on the node's clock.
+    // The start of the pass by the node's clock. The estimate can be too early, which is safe, but never too late.
     const fromMs = Math.floor(walk.endedAtMs - (performance.now() - beganAt)) - QUIET_MS;
 
     // restic does not notice a file that changes while it is read.
@@ -197,7 +204,7 @@ class ResticCapture implements TreeCapture {
     return changedPath;
   }
 
-  /** A restore would reject them. */
+  /** Throws if the scan found a device node, because a restore would reject it. */
   #rejectDevices(scan: PlaceScan): PlaceScan {
     if (scan.firstDevice === null) return scan;
     const path = `./${JSON.stringify(scan.firstDevice.slice(0, 200)).slice(1, -1)}`;
@@ -208,7 +215,10 @@ class ResticCapture implements TreeCapture {
     );
   }
 
-  /** Returns a tree that lacks the doubtful files, so that restic reads them. With null, it must read all files. */
+  /**
+   * Returns the parent's tree without the files that may have changed unnoticed, so that restic reads those again.
+   * Returns null if restic should read all files.
+   */
   async #withoutFiles(tree: string, doubtful: DoubtfulFiles, scan: PlaceScan, run: RunOptions): Promise<string | null> {
     const { helper, files } = this.#context;
     if (doubtful.patterns.size === 0) return tree;

@@ -10,12 +10,15 @@ import type { RestBridge } from '../rest-bridge.ts';
 const MOUNT_POINT = '/windlass-socket';
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
-/** Prints the `identity` as the container sees it. */
+/** Prints the value of `SocketFolder.identity` as the container sees it. */
 export const IDENTIFY_SCRIPT = `cat ${BOOT_ID}; stat -c %d:%i ${MOUNT_POINT}`;
 
 export interface SocketFolder {
   readonly bind: HelperBind;
-  /** A socket works only under the same kernel and in the very same folder, and not through a virtual machine's share. */
+  /**
+   * The kernel's boot ID and the folder's inode. A socket works only if the container sees the same values, which it
+   * does not through a virtual machine's shared folder.
+   */
   readonly identity: string;
   /** Returns restic's name for the repository. Closing the bridge removes the socket. */
   listen(bridge: RestBridge): Promise<string>;
@@ -36,9 +39,9 @@ export async function createSocketFolder(): Promise<SocketFolder | null> {
     identity: `${bootId}${dev}:${ino}\n`,
     async listen(bridge) {
       const name = `${count++}`;
-      // The path of a socket may have only 107 bytes.
+      // The folder is addressed by its descriptor, because the path of a socket may have only 107 bytes.
       await bridge.serveSocket(`/proc/self/fd/${folder.fd}/${name}`);
-      // The container's root may not override permissions to write.
+      // Root in the helper container lacks the capability to ignore write permissions.
       await chmod(join(directory, name), 0o666);
       return `rest:http+unix://${MOUNT_POINT}/${name}:/`;
     },

@@ -37,7 +37,7 @@ export class BackupFiles implements RepositoryFiles {
   readonly url: string;
   readonly #store: RepositoryFiles;
   readonly #key: RepositoryKey;
-  /** Null for a node that could change the store anyway. */
+  /** Checks what the node uploads. Null for a node on this host, which could change the store directly anyway. */
   readonly #guard: UploadGuard | null;
   /** Has the files that never reach the store, and those that have not reached it yet. */
   readonly #local = new SpooledFiles();
@@ -45,11 +45,14 @@ export class BackupFiles implements RepositoryFiles {
   readonly #packSizes = new Map<string, number>();
   readonly #uploading = new Semaphore(1);
   #newSnapshot: Uint8Array | null = null;
-  /** Set while uploads are held back. It is called if the disk has no room for that. */
+  /** Set while uploads are held back on the local disk. It is called if that disk runs out of room. */
   #onOverflow: ((reason: string) => void) | null = null;
   addedBytes = 0;
 
-  /** Reads all that restic asks for at its start, so that a pass needs no more than the packs that it has not cached. */
+  /**
+   * Reads the config, the keys and the list of indexes in advance, so that a backup pass asks the store for as little
+   * as possible.
+   */
   static async open(store: RepositoryFiles, key: RepositoryKey, isTrusted: boolean): Promise<BackupFiles> {
     const indexes = (await store.list('index/')).filter(({ name }) => ID.test(name));
     const files = new BackupFiles(store, key, indexes, isTrusted);
@@ -98,7 +101,7 @@ export class BackupFiles implements RepositoryFiles {
     await (PRIVATE.test(path) ? this.#local.remove(path) : refuse(this, 'remove', path));
   }
 
-  /** With null, new files go to the store at once. */
+  /** Keeps new files on the local disk until `upload` is called. With null, new files go to the store at once. */
   holdUploads(onOverflow: ((reason: string) => void) | null): void {
     this.#onOverflow = onOverflow;
   }

@@ -1,14 +1,17 @@
-// Finds the snapshot that a pass compares the files with, and says which of its files must be read again. restic skips
-// a file whose size, inode and timestamps equal the parent's, but a write through mmap need not change a timestamp.
+// Finds the parent snapshot, with which a backup pass compares the files, and says which files must be read again.
+// restic skips a file whose size, inode and timestamps equal the parent's, but a write through mmap need not change a
+// timestamp.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
 import type { SnapshotFile } from '../repository-key.ts';
 import type { Period } from './scan-place.ts';
 
 const DAY_MS = 86_400_000;
-/** Each place has its own interval in this range, so that a fleet does not read everything in the same night. */
+/**
+ * The days between full reads. Each volume or folder has its own interval, so that not all are read in the same night.
+ */
 const FULL_READ_DAYS = { min: 25, spread: 10 };
-/** restic compares every path with every pattern. */
+/** The number of patterns is limited, because restic compares every path with every pattern. */
 const MAX_PATTERNS = 2_000;
 
 export interface Parent {
@@ -24,7 +27,10 @@ export const formatParentTags = ({ readAtMs, inUse }: Parent): readonly string[]
   ...(inUse ? [`in-use=${inUse.fromMs}-${inUse.toMs}`] : []),
 ];
 
-/** Returns the newest snapshot of the place. That of another stack, node or place would make restic read everything. */
+/**
+ * Returns the newest snapshot of the same volume or folder, whose name is stored as the snapshot's host name. Any other
+ * parent would make restic read everything.
+ */
 export function findParent(snapshots: readonly SnapshotFile[], place: string): Parent | null {
   const newest = snapshots
     .filter(({ hostname }) => hostname === place)
@@ -43,7 +49,10 @@ export function isFullReadDue({ readAtMs }: Parent, place: string, nowMs: number
   return Math.abs(nowMs - readAtMs) > days * DAY_MS;
 }
 
-/** Collects files as restic patterns. A pattern that matches more only costs a needless read. */
+/**
+ * Collects the files that may have changed without a new timestamp, as restic patterns. A pattern that matches other
+ * files too only costs a needless read.
+ */
 export class DoubtfulFiles {
   patterns = new Set<string>();
   sizeBytes = 0;
@@ -51,7 +60,7 @@ export class DoubtfulFiles {
 
   add(path: string, sizeBytes: number): void {
     this.sizeBytes += sizeBytes;
-    // restic expands variables in a file of patterns, and trims its lines.
+    // Special characters become wildcards, because restic expands variables in a file of patterns and trims its lines.
     this.patterns.add(this.#shorten(`${TREE_ROOT}/${path.replace(/[^\p{L}\p{N}/._-]+/gu, '*')}`));
     while (this.patterns.size > MAX_PATTERNS) {
       this.#maxDepth--;

@@ -15,9 +15,15 @@ import { describePayloadLocation, type PayloadLocation } from '../../payload/tra
 import { RestBridge } from '../rest-bridge.ts';
 import { createSocketFolder, IDENTIFY_SCRIPT, type SocketFolder } from './local-socket.ts';
 
-/** Both scripts are constant. The first moves the command's streams to 3 and 4, and restic's output to standard error. */
+/**
+ * Moves the command's input and output to descriptors 3 and 4 for the relay, and restic's output to standard error. No
+ * user text becomes part of this script or of RELAY_SCRIPT.
+ */
 const START_SCRIPT = 'exec restic "$@" 3<&0 4>&1 </dev/null >&2';
-/** restic waits until its relay has closed standard error, and the engine waits until nothing holds the output open. */
+/**
+ * Connects restic to descriptors 3 and 4. The background `cat` closes what it does not need, because restic waits until
+ * its relay has closed standard error, and the engine waits until nothing holds the output open.
+ */
 const RELAY_SCRIPT = 'cat <&3 4>&- 2>/dev/null & exec cat >&4';
 /** The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. */
 const RESTIC_COMMAND = [
@@ -30,7 +36,7 @@ const PROBE_SCRIPT = `restic version; ${IDENTIFY_SCRIPT}`;
 const MIN_MINOR_VERSION = 18;
 const MAX_ERRORS = 20;
 const MAX_ERROR_LENGTH = 500;
-/** Limits work during which restic reports nothing. */
+/** The time limit for work during which restic reports no progress. */
 const SILENT_WORK_MS = 7 * 86_400_000;
 
 export interface ResticNode {
@@ -59,7 +65,7 @@ export interface ResticResult {
   readonly exitCode: number;
   /** The first errors that were not harmless. */
   readonly errors: readonly string[];
-  /** restic's last words, if it failed. */
+  /** The message with which restic exited, if it failed. */
   readonly exitMessage: string;
   readonly summary: UnknownMap | null;
 }
@@ -77,7 +83,10 @@ interface Started {
   readonly hasSocket: boolean;
 }
 
-/** The image whose restic has run on each node. `hasSocket` is null until a socket was offered. */
+/**
+ * For each node, the helper image whose restic has passed the version check. `hasSocket` is null until a socket was
+ * tried.
+ */
 const checkedImages = new WeakMap<HelperContainers, { readonly image: string; readonly hasSocket: boolean | null }>();
 
 async function startContainer(
@@ -112,7 +121,10 @@ async function startContainer(
   }
 }
 
-/** The engine may be unable to mount the state directory. If the data is the cause, the next attempt says so. */
+/**
+ * Ignores a failed start with the socket's folder, since the engine may be unable to mount the state directory. If the
+ * data's mount was the cause, the next attempt, without the socket, reports it.
+ */
 function ignoreMountRefusal(error: unknown): null {
   if (error instanceof Fault && (error.code === 'ENGINE_REFUSED' || error.data['reason'] === 'mount-missing'))
     return null;
@@ -128,7 +140,7 @@ export class ResticHelper {
   readonly #stallMs: number;
   readonly #verb: string;
 
-  /** Returns the reason instead, if restic cannot run on the node. */
+  /** Returns an `obstacle` with the reason if restic cannot run on the node. */
   static async open(
     node: ResticNode,
     mount: Mount,
@@ -160,7 +172,7 @@ export class ResticHelper {
     const output = new ResticOutput(options);
     let activity = Promise.withResolvers<void>();
     const onErrorLine = (line: string): void => {
-      // The store has its own time limits.
+      // Waiting for the store does not count as a stall, because the store has its own time limits.
       if (output.add(line) || bridge.isBusy) activity.resolve();
     };
     let child: HelperProcess | undefined;
@@ -177,7 +189,7 @@ export class ResticHelper {
         activity.resolve();
       });
       while (exitCode === undefined) {
-        // restic verifies a restore after its summary.
+        // restic is silent after the summary of a restore, while it verifies the files.
         if (options.isSilent || output.summary) await this.#awaitProgress(activity.promise, SILENT_WORK_MS);
         else await this.#awaitProgress(activity.promise, this.#stallMs, options.onStall);
         activity = Promise.withResolvers<void>();
@@ -266,7 +278,6 @@ export class ResticHelper {
   }
 }
 
-/** Describes a failed run. */
 export const describeFailure = ({ exitCode, errors, exitMessage }: ResticResult): string =>
   errors.slice(0, 3).join('; ') || exitMessage || `restic exited with code ${exitCode}`;
 

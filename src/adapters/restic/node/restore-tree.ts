@@ -78,7 +78,7 @@ class TreeRestore {
     }
   }
 
-  /** Ends the programs of the previous container. */
+  /** Starts a new helper container. The previous one is removed first, which ends its programs. */
   async #openHelper(signal: AbortSignal): Promise<ResticHelper> {
     await this.#helper?.remove(false);
     this.#helper = null;
@@ -104,21 +104,24 @@ class TreeRestore {
     const { signal } = this.#options;
     let helper = first;
     let result = await this.#restore(helper);
-    // Only attributes were refused, and the cure is known. The second run keeps the files that it finds intact.
+    // If restic failed only on extended attributes, it runs again with SYS_ADMIN or without those attributes. The
+    // second run keeps the files that it finds intact.
     if (result.errors.length === 0 && (this.#needsAdmin || this.#keptAttributes.size > 0)) {
       if (this.#needsAdmin) helper = await this.#openHelper(signal);
       result = await this.#restore(helper, true);
     }
     if (result.exitCode !== 0 || !result.summary?.['total_files']) throw this.#explain(result, helper);
     const [scan] = await awaitAll([scanPlace(helper, { signal, exclude: [] }), helper.sync({ signal })]);
-    // Anyone may create the device 0:0, which marks a deleted file in an overlay.
+    // A device node can appear even without the capability: anyone may create 0:0, which marks a deleted file in
+    // overlayfs.
     if (scan.firstDevice !== null) throw deviceFault(scan.firstDevice);
     return scan;
   }
 
   #restore(helper: ResticHelper, isRepeated = false): Promise<ResticResult> {
     const { signal, part, expected, onProgress } = this.#options;
-    // The root gets its owner and mode even if a part selects nothing in it.
+    // The root folder is always included, so that it gets its owner and mode even if a partial restore selects nothing
+    // in it.
     const inRoot = (pattern: string): string => pattern.replace(/^!?/, `$&${TREE_ROOT}`);
     const includes = [TREE_ROOT, ...(part ? ['!/*', ...toResticIncludes(part)].map(inRoot) : [])];
     const args = [
@@ -170,8 +173,9 @@ class TreeRestore {
   }
 
   /**
-   * The data of a device or of another driver outlives its volume, and this process may not be allowed to delete what
-   * the helper wrote into a folder. A failure here leaves the cause to the removal of the target.
+   * Empties the target after a failed restore. Removing the target may not be enough: data on a device or in another
+   * volume driver outlives its volume, and this process may not be allowed to delete what the helper wrote into a
+   * folder. Errors are ignored here, because the caller removes the target next.
    */
   async #clear(): Promise<void> {
     if (this.#location.kind === 'volume' && this.#location.isAtMountpoint) return;

@@ -1,5 +1,5 @@
 // Measures a volume or folder with GNU find, which is many times faster than restic's own scan, and translates a
-// backup's `exclude` globs for both. The output is summed up as it arrives, so memory use is constant.
+// backup's `exclude` globs for find and restic. The output is summed up as it arrives, so memory use is constant.
 import { createHash } from 'node:crypto';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -9,7 +9,7 @@ import { ENTRY_OVERHEAD_BYTES } from '../../payload/staging/scan-tree.ts';
 import type { ResticHelper, RunOptions } from './restic-helper.ts';
 
 const ENTRY_FORMAT = '%y %s %b %n %U %G %m %C@\\0';
-/** Follows the entry of a device, a socket or a file that changed in the period. */
+/** find prints a path only after the entry of a device, a socket, or a file that changed in the requested period. */
 const PATH_FORMAT = '/%P\\0';
 const MAX_RECORD_LENGTH = 64 * 1024;
 const MAX_SOCKETS = 1_000;
@@ -17,7 +17,7 @@ const MAX_OWNERS = 65_536;
 /** The parts of a glob that mean the same to tar, find and restic. */
 const PORTABLE_GLOB = /^(?:[^\\[]|\\[^/]|\[[!^]?(?:[\w.](?:-\w)?)+\])+$/;
 
-/** By the node's clock. */
+/** A span of time by the node's clock. */
 export interface Period {
   readonly fromMs: number;
   readonly toMs: number;
@@ -36,7 +36,7 @@ export interface PlaceScan {
   firstDevice: string | null;
   readonly sockets: string[];
   readonly owners: { readonly uid: Set<number>; readonly gid: Set<number> };
-  /** Differs after a change to anything but a folder. */
+  /** A hash of the sizes and ctimes of all entries except folders. Two scans differ in it if a file has changed. */
   digest: string;
 }
 

@@ -1,5 +1,5 @@
 // Keeps files of a restic repository on this host for the length of one operation. Packs and indexes, which restic has
-// encrypted, go to a file without a name. All others, and so the key, stay in memory.
+// encrypted, go to an unlinked temporary file. All other files, including the key, stay in memory.
 import { tmpdir } from 'node:os';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { getStateDirectory } from '../../files/disk-calls.ts';

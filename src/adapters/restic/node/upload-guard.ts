@@ -28,7 +28,7 @@ export class UploadGuard {
   readonly #files: RepositoryFiles;
   readonly #key: RepositoryKey;
   readonly #olderIndexes: readonly string[];
-  /** The sorted prefixes of all IDs in each older index, which take 8 bytes for each blob. */
+  /** The sorted prefixes of all IDs in the older indexes. A prefix takes only 8 bytes of memory for each blob. */
   #olderIds: Promise<Float64Array> | null = null;
 
   /** `olderIndexes` are the IDs of the indexes that `files` had before this backup. */
@@ -55,7 +55,10 @@ export class UploadGuard {
     await this.#checkRepeated(blobs, async ({ offset, length }) => pack.subarray(offset, offset + length));
   }
 
-  /** Only a blob that an older backup may use is checked, because decrypting all data would double the work. */
+  /**
+   * Checks that each blob whose ID an older index lists really has that content. New blobs are not checked, because no
+   * older backup uses them and decrypting all data would double the work.
+   */
   async #checkRepeated<T extends PackedBlob>(
     blobs: readonly T[],
     read: (blob: T) => Promise<Uint8Array | null>,

@@ -34,7 +34,10 @@ export function classifyValue(name: string, value: string): Protection {
   return value.length < (/^[a-z]+$/i.test(value) ? 8 : 6) ? 'mask' : 'redact';
 }
 
-/** An operator may have put a secret into any free text of a running service, and no redaction knows that value. */
+/**
+ * Whether a running service's setting is safe to show. Its free text may hold a secret that Windlass does not know, and
+ * so could not redact.
+ */
 export const isPlainSetting = (path: string, value: string): boolean =>
   !/^(?:environment|(?:deploy\.)?labels|command|entrypoint|healthcheck\.test)\b|\.(?:options|driver_opts)\./.test(
     path,

@@ -1,9 +1,9 @@
 // The names that suggest a secret.
 
-/** Broad: it hides one value on output, where a false match costs little. */
+/** A broad pattern. It only decides whether one value is hidden on output, where a false match costs little. */
 export const MAYBE_SECRET = /pass|pwd|psk|secret|token|key|credential|auth|private|dsn|salt|(?:\b|_)(?:pw|pin|url)$/i;
 
-/** Strict: the variable is the secret itself, unlike `PASSWORD_FILE` or `TOKEN_TTL`. */
+/** A strict pattern, for variables that are the secret itself, unlike `PASSWORD_FILE` or `TOKEN_TTL`. */
 export const SURELY_SECRET =
   /(?:pass(?:word|wd|phrase)?|pwd|secret|token|(?<!pub_?|public_?)key|salt|(?:^|_)(?:pw|pin))$/i;
 
@@ -13,13 +13,16 @@ export const SECRET_ASSIGNMENT =
 
 /** These decide which stored fields are digests. Never change them: an upgrade would see each such field as changed. */
 export const STORED_AS_DIGEST = {
-  /** The variable's own field. */
+  /** The field of a variable with such a name is stored as a digest. */
   field: /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i,
-  /** Every field that contains the variable's value. */
+  /** Every field that contains the value of a variable with such a name is stored as a digest. */
   value: /pass(word|wd|phrase)?$|password|secret|token$|api_?key|private_?key|credential/i,
-  /** The same for a variable from outside git, even if its value looks like a setting. */
+  /** Like `value`, for a variable from outside git, even if its value looks like a setting. */
   privateValue: /pass|pwd|secret|token|key|credential|salt|(?:^|_)(?:pw|pin)$/i,
 } as const;
 
-/** The value is redacted wherever it appears. Other keys than API and private ones are often the names of things. */
+/**
+ * The value of such a variable is redacted wherever it appears. Of names with `key`, only API keys and private keys
+ * count, because the others often hold the name of something.
+ */
 export const REDACTED_EVERYWHERE = new RegExp(`${STORED_AS_DIGEST.value.source}|(?:pwd|salt|_pw)$`, 'i');

@@ -66,7 +66,7 @@ export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | nu
     drill: drill?.schedule === 'never' ? undefined : drill,
     quiesce: mergeQuiesce(app, stack),
     exclude: (app?.exclude ?? stack?.exclude) && { ...app?.exclude, ...stack?.exclude },
-    // An archive without the app's dump is not restorable.
+    // The app's choice of volumes wins, because an archive without the app's dump could not be restored.
     ...(hasDumpJobs(app) || app?.databases ? { volumes: app?.volumes } : {}),
   };
   return Object.fromEntries(

@@ -62,7 +62,9 @@ export const Job = Type.Object(
 );
 export type Job = Static<typeof Job>;
 
-/** Whether git lets the job start without a hook or a command on the controller's host. */
+/**
+ * Whether the job has `manual` or `schedule`, and so can start without a hook or a command on the controller's host.
+ */
 export const isStandalone = ({ manual, schedule }: Job): boolean => manual === true || schedule !== undefined;
 
 /** The keys that only apply to `context: container`. */

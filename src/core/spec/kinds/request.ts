@@ -279,13 +279,16 @@ export type RequestOperation = Lowercase<RequestKind>;
 export const getRequestOperation = (request: Request): RequestOperation =>
   request.kind.toLowerCase() as RequestOperation;
 
-/** An upgrade replaces data as a restore does, so the same people decide about it. */
+/**
+ * Returns the operation whose policy rule applies. An upgrade replaces data as a restore does, so the same people
+ * decide.
+ */
 export function getRuledOperation(request: Request): Exclude<RequestOperation, 'upgrade'> {
   const operation = getRequestOperation(request);
   return operation === 'upgrade' ? 'restore' : operation;
 }
 
-/** Such a request works on the stack's live data, and has neither an archive nor a target. */
+/** Whether the request works on the stack's live data, and so has neither an archive nor a target. */
 export const isInPlaceRequest = (request: Request): request is Purge | Upgrade =>
   request.kind === 'Purge' || request.kind === 'Upgrade';
 

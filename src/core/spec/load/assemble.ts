@@ -35,7 +35,8 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
   }
   for (const [name, duplicates] of [...byName].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const [{ stack, diagnostics }] = duplicates;
-    // Any other error may only follow from the missing defaults and variables.
+    // If fleet.yaml is invalid, only that is reported, because other errors may follow from its missing defaults and
+    // variables.
     if (fleetError) markBroken(name, [fleetInvalid(fleetError)]);
     else if (duplicates.length > 1) markBroken(name, reportDuplicates(duplicates));
     else if (!stack || hasErrors(diagnostics)) markBroken(name, diagnostics);

@@ -43,7 +43,7 @@ export function buildComposeStack(
   const jobs = new Map<string, Job>();
   for (const job of declaration.jobs) {
     const problems = checkJob(job, project);
-    // A file that nothing uses must not stop its stack.
+    // An error in a job file must not stop the stack if nothing can run that job.
     const isUsed =
       doc?.hooks ||
       hasDumpJobs(doc?.backup ?? null) ||

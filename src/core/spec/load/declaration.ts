@@ -128,7 +128,10 @@ function resolveListedPaths(
   });
 }
 
-/** Other tools, such as Kubernetes, name their files in the same way. A mistake in the header must not hide a schedule. */
+/**
+ * Tells a job file from the files that other tools, such as Kubernetes, name in the same way. A file with `schedule`
+ * and `service` counts even with a wrong header, so that a mistake there does not silently drop the schedule.
+ */
 function isWindlassDocument(job: Document<'Job'>): boolean {
   const text = job.text ?? '';
   return /apiVersion\W+windlass\b/i.test(text) || (/^schedule:/m.test(text) && /^service:/m.test(text));

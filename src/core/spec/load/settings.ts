@@ -132,7 +132,7 @@ export function resolveWindows(doc: Pick<Stack, 'windows'> | null, fleet: Fleet 
 export const checkWindows = (windows: Stack['windows'], locate: (path: Path) => Place): Diagnostic[] =>
   (windows ?? []).flatMap((window, index): Diagnostic[] => {
     const unknownZone = checkTimezone(window.timezone, locate([index, 'timezone']));
-    // An `allow` window of no length never opens, which leaves all deploys to `apply`.
+    // An `allow` window may have no length. It then never opens, which leaves all deploys to `windlass apply`.
     const parsed = { ...parseWindow(window), ...(window.allow && { durationMs: 1 }) };
     const problem = unknownZone.length > 0 ? null : validateWindow(parsed);
     if (problem === null) return unknownZone;

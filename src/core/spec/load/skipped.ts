@@ -18,7 +18,7 @@ const findLeftOut = ({ fleet }: LoadContext, file: string): number =>
 export const isLeftOut = (ctx: LoadContext, file: string): boolean => findLeftOut(ctx, file) >= 0;
 
 export function reportSkipped(ctx: LoadContext, file: string, reason: string, help: string): void {
-  // While fleet.yaml is invalid, it is not known what it covers.
+  // While fleet.yaml is invalid, it is not known which files its `leftOut` lists.
   if ((ctx.fleet && !ctx.fleet.value) || isLeftOut(ctx, file)) return;
   ctx.diagnostics.push({
     severity: 'warning',

@@ -139,7 +139,7 @@ export class ProjectFiles {
     return pins.length > 0 ? Object.fromEntries(pins) : undefined;
   }
 
-  /** If `path` is a submodule, has it fetched, and returns why that failed. */
+  /** If `path` is a submodule, asks for it to be fetched. Returns the failure, or null. */
   *#askForSubmodule(path: string): Reading<Failure | null> {
     const answer = this.tree.entry(path)?.mode === '160000' ? yield* this.ask({ kind: 'submodule', path }) : '';
     return typeof answer !== 'string' && answer.refused === 'failed' ? answer : null;
@@ -151,7 +151,8 @@ export class ProjectFiles {
     yield* followLinks(this.tree, path, (link) => passed.push(link));
     const failure = yield* this.#askForSubmodule(passed.at(-1) ?? '');
     if (basename(path) !== '.env') return failure;
-    // The Compose file beside it has the same failure. A link into a submodule that is not permitted gets a warning.
+    // A `.env` inside a submodule is not reported, because the Compose file beside it has the same failure. A link into
+    // a submodule that is not permitted only gets a warning.
     return passed.length === 1 || failure?.code === 'TREE_REFUSED' ? null : failure;
   }
 
