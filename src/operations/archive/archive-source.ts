@@ -27,7 +27,9 @@ export class ArchiveSource implements Required<Source> {
   readonly #byOid = new Map<string, SyntheticFile>();
   readonly #cache = new Map<string, SyntheticCommit>();
 
-  /** `readBlob` is asked before any archive. By default, it reads the upstream source. */
+  /**
+   * A file is looked up with `readBlob` before any archive is read. By default, `readBlob` reads the upstream source.
+   */
   constructor(deps: Dependencies, archives: ArchiveStore, readBlob?: Source['blob']) {
     this.#readBlob = readBlob ?? ((oid, maxBytes) => deps.source.blob(oid, maxBytes));
     this.#deps = deps;
@@ -143,7 +145,10 @@ export class ArchiveSource implements Required<Source> {
     return this.#upstream.tags();
   }
 
-  /** A deployed stack must outlive its archive, so the state keeps the files of a synthetic commit that git lacks. */
+  /**
+   * Keeps a commit readable. For a synthetic commit, which a restore builds from an archive, the files that git lacks
+   * are copied into the state, because a deployed stack must outlive its archive.
+   */
   async pin(keep: string, commit: string): Promise<void> {
     const synthetic = this.#findSynthetic(commit);
     if (!synthetic) return this.#upstream.pin(keep, commit);
@@ -200,7 +205,8 @@ export class ArchiveSource implements Required<Source> {
       ...this.#deps.state.archive.syntheticCommits.list(),
     ];
     const files = all.flatMap((commit) => commit.files.filter(({ text, blob }) => text !== undefined || blob));
-    // Each archive seals the same host file differently, and the copy in the state is the one that lasts.
+    // Each archive encrypts the same host file differently. Prefer the version kept in the state, which outlasts the
+    // archives.
     const kept = new Set(this.#deps.state.archive.restoredBlobs.ids());
     for (const file of [...files, ...files.filter(({ blob }) => blob && kept.has(blob.digest))])
       this.#byOid.set(file.oid, file);

@@ -56,7 +56,10 @@ export async function resolveBackupSettings(
   return mergeSettings(deployed);
 }
 
-/** A backup within another operation runs no hooks, so it must be a cold one for such a stack. */
+/**
+ * Whether the stack relies on hooks to write its dump. A backup within another operation runs no hooks, so for such a
+ * stack it must be a cold one, which archives all volumes instead.
+ */
 export function dumpsInHooks(stack: LoadedStack): boolean {
   const { dump = [], restore = [] } = getBackupSettings(stack);
   return dump.length === 0 && restore.length + (stack.hooks['pre_backup'] ?? []).length > 0;

@@ -98,7 +98,10 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
   return { blobs, sizeBytes, manifests: manifests + (isListed ? 0 : 1) };
 }
 
-/** A dump or tar is left to be copied as a blob if one side has it as a blob, as it does after an import. */
+/**
+ * Copies the payloads in the nodes' restic repositories. A dump or tar is skipped, and copied as a plain blob later, if
+ * either store has it as a blob, as after an import.
+ */
 async function copyNodePayloads(
   { stack, payloads }: Manifest,
   wanted: readonly BlobRef[],

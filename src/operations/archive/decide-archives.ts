@@ -31,7 +31,10 @@ interface Rules extends Omit<RetentionInput, 'archives'> {
   readonly sparesOthers: boolean;
 }
 
-/** Losses are found from the manifests alone, because the state may have been lost together with the data. */
+/**
+ * Decides for each archive whether it stays. The last archive before a loss of data is found from the manifests alone,
+ * because the controller's state may have been lost together with the data.
+ */
 export async function decideArchives(
   { state }: Dependencies,
   keys: Pick<ArchiveBackend, 'sign' | 'check'>,
@@ -76,7 +79,7 @@ export async function decideArchives(
   return [...decideRetention({ ...rules, archives }), ...foreign];
 }
 
-/** A signature names the key that made it. */
+/** Finds this controller's signing key by signing an empty message, because a signature names the key that made it. */
 function getOwnKey(keys: Pick<ArchiveBackend, 'sign' | 'check'>): string {
   const sample = new Uint8Array();
   return keys.check(sample, keys.sign(sample));

@@ -1,5 +1,5 @@
-// Applies a replica's own `keep` for the controller. A prune that fails is a warning, and never a failing replica,
-// because many off-site stores refuse deletions on purpose.
+// Removes old archives from a replica that has its own `keep` setting, on the controller's behalf. A failure is only a
+// warning, and does not mark the replica as failing, because many off-site stores refuse deletions on purpose.
 
 import { canonicalText } from '../../core/archive/canonical-json.ts';
 import { asFault } from '../../core/fault.ts';
@@ -12,7 +12,10 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ArchiveCatalog } from './catalog.ts';
 import { findUnfinishedRecovery, type RetainingReplica } from './replica-retention.ts';
 
-/** Grace periods and pins end without a new copy, and a store that refused a deletion may allow it by now. */
+/**
+ * How often all stacks are pruned, even those without a new archive. By then a grace period may have ended, an archive
+ * may no longer be in use, or a store that refused a deletion may allow it.
+ */
 const FULL_PRUNE_MS = 6 * 3600_000;
 
 /** Prunes the stacks that got a new copy, and all stacks from time to time. `main` lists the main store. */

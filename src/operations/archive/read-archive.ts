@@ -54,7 +54,10 @@ export async function readArchiveGroup(archives: ArchiveBackend, id: string) {
     : { members: [{ stack: parsed.manifest.stack, archive: id }], edges: [] };
 }
 
-/** Combines the archives of a recovery into one group. Of several archives that hold a stack, `from` or else the first counts. */
+/**
+ * Combines the archives of a recovery into one group. If several hold the same stack, the one named in `from` is used,
+ * or else the first.
+ */
 export async function readRequestedGroup(
   archives: ArchiveBackend,
   { archive, moreArchives = [], from = {} }: Pick<Recover, 'archive' | 'moreArchives' | 'from'>,

@@ -14,7 +14,8 @@ import { hasOwnRetention, recordReplicaRetention } from './replica-retention.ts'
 export function recordRetention(deps: Dependencies, stack: string, settings: BackupConfig, revision = ''): void {
   const { state, clock } = deps;
   const { schedule, keep } = settings;
-  // A replica's own counts also depend on the schedule. Its history starts with its first copy or prune.
+  // What a replica's own `keep` retains also depends on the schedule. A replica without a record gets one at its first
+  // copy or prune.
   for (const replica of (deps.archives?.replicas ?? []).filter(hasOwnRetention))
     if (state.archive.replicaRetention.get(toCopyId(replica.name, stack)) !== null)
       recordReplicaRetention(deps, replica, stack, settings);

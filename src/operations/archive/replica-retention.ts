@@ -31,17 +31,20 @@ export interface Listings {
   readonly copies: readonly ArchiveStoreEntry[];
 }
 
-/** A stack without a schedule counts as one with the rarest, so that adding a schedule starts the grace period. */
+/**
+ * Stands for a missing backup schedule. It runs once a year, so adding a real schedule counts as making backups more
+ * frequent, which starts the grace period in which existing archives stay.
+ */
 const NO_SCHEDULE = '0 0 1 1 *';
-/** Replication does not read git, so the first prune after it fills the schedule in. */
+/** Stands for the backup schedule until the first prune fills it in, because replication does not read git. */
 const UNKNOWN_SCHEDULE = '';
 
 const selectStack = (entries: readonly ArchiveStoreEntry[], stack: string): readonly StackArchive[] =>
   entries.flatMap((entry) => (entry.kind === 'archive' && entry.stack === stack ? entry : []));
 
 /**
- * Returns the IDs of the stack's archives that the replica would keep if it had those of the main store too. They are
- * copied and never pruned, so no archive can be copied and pruned in turn.
+ * Returns the IDs of the stack's archives that the replica would keep if it had those of the main store too. Copying
+ * and pruning both follow this set, so no archive is copied and pruned again and again.
  */
 export async function findWantedCopies(
   deps: Dependencies,
@@ -58,7 +61,8 @@ export async function findWantedCopies(
   ];
   const rules = { keep: replica.keep, pins: findArchivesInUse(deps), nowMs: deps.clock.nowMs(), sparesOthers: true };
   const decisions = await decideArchives(deps, archives, stored, rules);
-  // A damaged archive is not judged: its copy may be all that is left, and a failure to copy it must be reported.
+  // An archive that is damaged in the main store is always wanted: the replica's copy may be all that is left, and a
+  // failure to copy the archive must be reported.
   const damaged = selectStack(main, stack).filter((archive) => !inMain.includes(archive));
   return new Set([...decisions.filter(({ isKept }) => isKept), ...damaged].map(({ id }) => id));
 }
@@ -79,7 +83,7 @@ export async function updateSkippedCopies(
   const { state } = deps;
   const skipped = new Set<string>();
   if (!hasOwnRetention(replica)) {
-    // A later `keep` starts with a new grace period.
+    // Forget the replica's former `keep` settings, so that one that is added later starts with a new grace period.
     for (const id of state.archive.replicaRetention.entries(toCopyId(replica.name, '')).keys())
       state.archive.replicaRetention.delete(id);
     return skipped;
@@ -100,7 +104,10 @@ export async function updateSkippedCopies(
   return skipped;
 }
 
-/** Without these records, the status would name a copy that is gone, and the controller would see the replica as behind. */
+/**
+ * Records that a prune has removed an archive from the replica. Otherwise the status would still list that copy, and
+ * the controller would see the replica as behind.
+ */
 export function recordPrunedCopy(state: State, replica: RetainingReplica, id: string): void {
   const { replicaSkips, replicaCopies, replicaOnlyIds } = state.archive;
   replicaSkips.put(replica.name, { keep: replica.keep, ids: [...listSkippedCopies(state, replica), id] });
@@ -113,7 +120,9 @@ export function recordPrunedCopy(state: State, replica: RetainingReplica, id: st
     );
 }
 
-/** A replica that has no archive of a stack yet has nothing that a grace period could protect. */
+/**
+ * Records the replica's `keep` for a stack without a grace period, since the replica has no archive of it to protect.
+ */
 function startHistory({ state }: Dependencies, { name, keep }: RetainingReplica, stack: string): void {
   const id = toCopyId(name, stack);
   if (state.archive.replicaRetention.get(id) === null)

@@ -1,4 +1,5 @@
-// Finds the archives that cannot be restored without the restic program, so that its absence is named in time.
+// Finds the archives that cannot be restored without the restic program, so that a missing restic is reported before a
+// restore needs it.
 
 import { readManifest } from '../../core/archive/manifest.ts';
 import { ignoreFault } from '../../core/fault.ts';
@@ -8,7 +9,10 @@ import type { ArchiveStore } from '../../ports/archive-store.ts';
 
 type ListedStore = Pick<ArchiveStore, 'list' | 'manifest'>;
 
-/** Reads only the manifest, which needs no restic. An archive that cannot be read counts as having no such data. */
+/**
+ * Whether the archive keeps data in restic. Only the manifest is read, which needs no restic. Returns false for an
+ * archive that cannot be read.
+ */
 export async function isInRestic(store: ListedStore, id: string): Promise<boolean> {
   const parsed = await store
     .manifest(id)
@@ -22,7 +26,10 @@ export const listAllStores = ({ own, store, replicas = [] }: ArchiveBackend): re
   ...replicas.map((replica) => replica.store),
 ];
 
-/** Adds to `problem` whose archives need restic, or returns null if none do. The callers report unreadable stores. */
+/**
+ * Extends the sentence `problem` with the stacks whose archives need restic, or returns null if there are none. A store
+ * that cannot be read is skipped, because the callers report that.
+ */
 export async function describeResticNeed(problem: string, stores: readonly ListedStore[]): Promise<string | null> {
   const [stacks, seen] = [new Set<string>(), new Set<string>()];
   for (const store of stores)

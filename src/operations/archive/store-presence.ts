@@ -18,7 +18,7 @@ export async function probeStore(store: ArchiveStore): Promise<void> {
   await store.manifest(NONEXISTENT_ARCHIVE_ID).catch(ignoreCodes('ARCHIVE_MISSING'));
 }
 
-/** Throws what is known to keep a new archive out of the main store. */
+/** Throws if the main store is already known to be unable to take a new archive. */
 export async function probeMainStore({ archives, installation }: Dependencies): Promise<void> {
   if (!archives) return;
   if (archives.directory !== undefined) await installation?.assertDurable(archives.directory);

@@ -35,7 +35,7 @@ export async function verifyAndRecord(
   replica?: string,
   isFull = false,
 ): Promise<ArchiveIntegrity> {
-  // A sample could miss the damage that was found before, and must not clear its mark.
+  // Verify a damaged archive in full, because a sample could miss the damage and then clear the archive's mark.
   const depth = isFull || findDamage(state, id, replica) !== null ? 'full' : 'sample';
   const integrity = await store.verify(id, signal, depth);
   if (integrity.wrong.length === 0) clearDamage(state, id, replica);

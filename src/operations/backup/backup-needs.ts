@@ -30,7 +30,7 @@ type Verdict = 'no-data' | 'covered' | 'unlisted' | 'unallowed';
 export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired: Desired): BackupNeeds {
   const settings = getBackupSettings(stack);
   const mounts = listWritableMounts(deps, stack.name, desired).map((mount) => ({
-    // A host path may come from a private variable, so a mount goes by its target.
+    // A mount is named by its target in the container, because its host path may come from a private variable.
     name: `${mount.target} of ${mount.service}`,
     verdict: mount.kind === 'volume' ? judgeVolume(settings, desired, mount) : judgePath(deps, stack, desired, mount),
   }));
@@ -51,7 +51,7 @@ export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired:
   };
 }
 
-/** The record of what the engine showed also has the volumes that an image declares. */
+/** Prefers the mounts that were observed on the engine, because they include the volumes that an image declares. */
 function listWritableMounts({ state }: Dependencies, stack: string, desired: Desired): readonly WritableMount[] {
   const uses = state.stack.storage.get(stack)?.uses ?? [];
   if (uses.length > 0)
@@ -88,7 +88,7 @@ function judgeVolume(
 }
 
 function judgePath(deps: Dependencies, stack: LoadedStack, desired: Desired, { source }: WritableMount): Verdict {
-  // Only a backup can tell what a path from a secret is.
+  // The path is unknown because it comes from a secret. Only a real backup can check it, so assume that it is covered.
   if (source === '') return 'covered';
   const settings = getBackupSettings(stack);
   const { stateDir, hostRoots = [] } = deps.settings;
@@ -96,7 +96,8 @@ function judgePath(deps: Dependencies, stack: LoadedStack, desired: Desired, { s
   const root = [tree, desired.overlay?.directory].find((folder) => folder !== undefined && isWithin(source, folder));
   if (root !== undefined) {
     const name = stripGenerationPrefix(relative(root, source));
-    // Files from git often lack `:ro` by oversight, and on Swarm they become configs.
+    // A mounted file from git is no data, even if it is writable: `:ro` is often forgotten. On Swarm, such files become
+    // configs.
     if (desired.swarm || stack.files.some(({ path }) => path === name)) return 'no-data';
     const written = relative(getProjectDir(stateDir, stack), join(tree, name));
     return isIncludedInBackup(settings, { kind: 'bind', name, written }) ? 'covered' : 'no-data';

@@ -31,7 +31,7 @@ export interface BackupStatus extends ScheduleStatus {
   readonly failing: FailingBackup | null;
 }
 
-/** The fleet's default schedules are meant for the stacks that have data. */
+/** Whether the stack ignores the fleet's default schedules, which are meant only for stacks that have data. */
 export const ignoresDefaults = ({ state }: Dependencies, stack: LoadedStack): boolean =>
   stack.inheritsBackupSchedule === true && state.stack.backupNeeds.get(stack.name)?.hasData === false;
 
@@ -59,7 +59,7 @@ async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, n
   return deployed ? getDeclaredSchedule(ctx.deps, deployed) : null;
 }
 
-/** Stores the schedule, or its end if it is null. It writes nothing if the schedule is unchanged. */
+/** Stores the schedule, or deletes it if `schedule` is null. It writes nothing if the schedule is unchanged. */
 export function recordBackupSchedule({ state, clock }: Dependencies, name: string, schedule: Schedule | null): void {
   const { backupSchedules, backupFailures } = state.stack;
   const stored = backupSchedules.get(name);
@@ -78,7 +78,7 @@ function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSche
     lastMs: Math.max(last?.atMs ?? stored.sinceMs, stored.skipsUntilMs ?? 0),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: state.stack.backupFailures.get(name)?.nextMs ?? 0,
-    // The first backup may take hours.
+    // A backup that is running is not overdue, and the first one may take hours.
     isUnderWay: () => listActivities(deps, name).some(({ kind }) => kind === 'backup'),
   });
 }
@@ -94,7 +94,7 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   return stored !== null && judgeBackups(deps, name, stored).isDue;
 }
 
-/** The next backup is the one of the next scheduled time. */
+/** Drops the backup that is due, so that the next one runs at the next scheduled time. */
 export function skipDueBackup({ state, clock }: Dependencies, name: string): void {
   const { backupSchedules } = state.stack;
   const stored = backupSchedules.get(name);

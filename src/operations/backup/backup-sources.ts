@@ -53,7 +53,8 @@ export function chooseQuiesceModes(
   const choose = (name: string): QuiesceSetting => {
     const isDumped = dumped.some(({ database }) => database.service === name);
     const mode = quiesce[name] ?? (isDumped ? 'none' : (quiesce['*'] ?? getDefault(name)));
-    // A server whose dump has failed is shut down cleanly, whatever was set for the case of a dump.
+    // A database without a usable dump must be stopped for its files to be read, even if `quiesce` lets it keep
+    // running.
     if (skipped.some(({ service }) => service === name) && (mode === 'none' || mode === 'auto'))
       return getDefault(name);
     return mode === 'auto' && getDefault(name) !== 'stop' ? getDefault(name) : mode;
@@ -72,7 +73,10 @@ export const replaceAuto = (
 export const planFullStop = ({ services }: Desired): ReadonlyMap<string, Quiesce> =>
   new Map(sortByStartOrder(services).map(({ name }) => [name, 'stop']));
 
-/** A dumped server's own files are not read, so it counts as a writer of the rest only if a file was seen to change. */
+/**
+ * Removes the dumped database servers from each record's list of services that kept writing, unless a file was seen to
+ * change. Their own files are not read, so they rarely affect the archived data.
+ */
 export function unmarkDumpedServers(
   records: readonly PayloadRecord[],
   { jobs }: CapturePlan,
@@ -90,7 +94,10 @@ export function unmarkDumpedServers(
   });
 }
 
-/** Windlass cannot read the dump of a job, but it can tell that there is none. `records` are in the order of the capture. */
+/**
+ * Throws if the `dump` jobs wrote nothing. Windlass cannot check such a dump, but it can tell that there is none.
+ * `records` are in the order of the captured locations.
+ */
 export function assertDumpWritten(records: readonly PayloadRecord[], { jobs, locations }: CapturePlan): void {
   const isWritten = locations
     .filter(({ capture }) => capture)

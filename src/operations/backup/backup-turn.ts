@@ -1,5 +1,6 @@
-// Decides when a backup may have its stack. It takes the stack's lease only for a moment: to begin, and before it stops
-// services. From its beginning until it has read its data, its activity keeps out everything but heals.
+// Coordinates a backup with other work on its stack. The backup holds the stack's lease (its lock) only for a moment:
+// to begin, and before it stops services. Until the data is read, the backup's activity record, which all processes
+// see, keeps out everything but heals.
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { OperationContext } from '../context.ts';
@@ -28,7 +29,10 @@ export interface TurnOptions {
 
 type Work<T> = (applied: Applied, turn: BackupTurn, run: RunRecorder) => Promise<T>;
 
-/** A backup that has made way for a remedy starts over afterwards, unless its schedule or its deploy sees to that. */
+/**
+ * Runs `work` as the stack's backup. If urgent work such as a rollback cancels the backup, it starts over afterwards. A
+ * scheduled backup, or one inside another operation, is not repeated here, because its caller does that.
+ */
 export async function withBackupTurn<T>(
   ctx: OperationContext,
   stack: string,
@@ -49,7 +53,7 @@ export async function withBackupTurn<T>(
 async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOptions, work: Work<T>): Promise<T> {
   const { deps } = ctx;
   const { isNested = false, move, purpose, trigger = 'cli' } = options;
-  // A scheduled backup stays due instead, because a wait would hold up the other backups of its node.
+  // A scheduled backup does not wait for jobs, since that would hold up the other backups of its node. It stays due.
   const endTurn = isNested || trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
   // A failed move archives its target, whose first deploy has not succeeded.
   const isRescue = isNested && move !== undefined;
@@ -62,7 +66,7 @@ async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOp
     request: move,
     desired: applied.desired,
   };
-  // A blocker says more than the lease of the activity would.
+  // Check for blocking work first, because that error explains more than a failure to get the activity's lease.
   assertUnblocked(deps, entry.operation, entry);
   const isStep = isNested || move !== undefined;
   const isCancellable = move === undefined && purpose !== 'safety';
@@ -86,7 +90,10 @@ interface TurnParts {
 export class BackupTurn {
   /** Also aborts when the backup is cancelled. */
   readonly signal: AbortSignal;
-  /** Set this if hooks run after the archive is stored. They must meet the version whose hooks ran before. */
+  /**
+   * Set this if hooks run after the archive is stored. Deploys then wait until the end of the backup, so that the post
+   * hooks run on the same version as the pre hooks.
+   */
   hasPostHooks = false;
   readonly #ctx: OperationContext;
   readonly #deps: Dependencies;
@@ -121,7 +128,10 @@ export class BackupTurn {
     });
   }
 
-  /** Call this before the services stop, and again after their start. It waits for a heal that is under way. */
+  /**
+   * Tells heals which services to leave stopped. Call this before the services stop, and again after their start. It
+   * waits for a heal that is under way.
+   */
   async keepFromHeals(services: readonly string[]): Promise<void> {
     const { activity } = this.#parts;
     const { stopped = [] } = activity.read();
@@ -150,7 +160,10 @@ export class BackupTurn {
     );
   }
 
-  /** A backup that is already in the way has passed its row of the table. */
+  /**
+   * Runs `work` under the stack's lease. The check for blocking work is skipped if this backup already keeps other work
+   * out, because the backup passed that check when it began.
+   */
   #withLease<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { entry, options } = this.#parts;
     const leases = options.isNested ? [] : [entry.stack];

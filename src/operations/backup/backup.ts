@@ -287,7 +287,7 @@ async function writeArchive(
   const writer = createBlobWriter(mainStore, signal, (digest) => writtenDigests.push(digest));
   let storingProject: Promise<StoredProject> | undefined;
   try {
-    // A move stops the servers, so their files are exact.
+    // A move needs no dumps: it stops the servers, so their files are consistent.
     const databases = settings.databases.filter(
       ({ service }) => move === undefined && desired.services.some(({ name }) => name === service),
     );

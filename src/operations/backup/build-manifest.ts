@@ -76,7 +76,7 @@ export async function prepareManifest(
     });
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
-  // An app's own jobs keep their full first boot.
+  // If the app brings its own restore jobs, the restore starts all services for them, so none are singled out.
   const ofJobs = appBackup?.restore ? [] : (capture.jobs?.bootServices ?? []);
   const bootServices = [...new Set([...databases.map(({ service }) => service), ...ofJobs])];
   const hasReplay = bootServices.length > 0;

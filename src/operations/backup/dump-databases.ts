@@ -1,4 +1,5 @@
-// Streams the dump of each declared database into the archive, or decides that its stopped files take its place.
+// Streams the dump of each declared database into the archive. If there can be no usable dump, it tells the backup to
+// stop the server and archive its files instead.
 import { join, relative } from 'node:path';
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import type { DatabaseRecord } from '../../core/archive/manifest.ts';
@@ -32,7 +33,10 @@ export interface DumpInput extends TransferListeners {
   readonly writer: BlobWriter;
   readonly repository: RepositoryWriter | null;
   readonly proofs: BackupProofs;
-  /** A broken database must not block the restore or the deploy that would repair it. */
+  /**
+   * Falls back to the server's files after any fault, because a broken database must not block the restore or the
+   * deploy that would repair it.
+   */
   readonly toleratesFailure: boolean;
   readonly signal: AbortSignal;
 }
@@ -68,11 +72,14 @@ export async function dumpDatabases(
 
 const useFiles = (reason: string): string => `is backed up as stopped files instead of a dump: ${reason}`;
 
-/** The engine answers with this status if the container has stopped meanwhile. */
+/** Status 409 counts as a failed dump, because the engine answers with it if the container has stopped meanwhile. */
 const isDumpFailure = (error: unknown): error is Fault =>
   error instanceof Fault && (error.code === 'DUMP_FAILED' || error.data['status'] === 409);
 
-/** A migration or a restart can fail one dump, which is no reason to stop the server. A string says why there is none. */
+/**
+ * Returns the dump, or a sentence that says why there is none. It tries twice, because a migration or a restart can
+ * fail one dump, which is no reason to stop the server and read its files.
+ */
 async function dumpAtMostTwice(ctx: OperationContext, database: Database, input: DumpInput): Promise<Dump | string> {
   const { proofs, signal, note } = input;
   for (let isRetry = false; ; isRetry = true) {
@@ -92,7 +99,10 @@ async function dumpAtMostTwice(ctx: OperationContext, database: Database, input:
   }
 }
 
-/** A string says why there is no dump. A fault is returned if the server's files would not help either. */
+/**
+ * Returns the dump, or a sentence that says why there is none, or a fault if archiving the server's files would not
+ * help either.
+ */
 async function dumpDatabase(
   ctx: OperationContext,
   database: Database,
@@ -106,7 +116,8 @@ async function dumpDatabase(
   const found = await server.inspect();
   if ('obstacle' in found) return useFiles(found.obstacle);
   const { dataDirectory, sizeBytes, version } = found.facts;
-  // The consumers of an app get the vault's passwords, so its restore always sets them.
+  // The stacks that use an app's database get their passwords from the vault, so a restore of an app always sets the
+  // passwords of all the recipe's logins.
   const { logins } = subject.stack.layout.kind === 'app' ? RECIPES[database.kind] : found.facts;
 
   const mounts = input.locations.flatMap((data) =>
@@ -121,7 +132,8 @@ async function dumpDatabase(
   if (verdict.status === 'uncovered') return `is not backed up: ${verdict.help}`;
   const inner = mounts.find(({ target }) => isStrictlyWithin(target, dataDirectory));
   if (inner) return useFiles(`${inner.target} is mounted inside its data directory`);
-  // After a failed deploy, the archived revision would replay into other storage than the server now has.
+  // After a failed deploy, the server may use other storage than the archived revision declares. A restore would then
+  // replay the dump into the wrong place.
   if (mounts.some(({ target, data }) => target === mount.target && data !== mount.data))
     return useFiles('it runs on other storage than its last successful deploy');
   const declared = listMounts(await subject.resolved.project(signal));

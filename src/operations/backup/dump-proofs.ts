@@ -1,4 +1,5 @@
-// Decides which of a backup's dumps must be replayed before they are trusted, and reports those that cannot be.
+// Decides which of a backup's database dumps need a proof, which is a trial replay into an empty server. It runs those
+// proofs, and reports the dumps that could not be proven.
 
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
@@ -37,7 +38,10 @@ export interface TakenDump extends Pick<ProofInput, 'settings' | 'sizeBytes'> {
 interface ProofsOptions {
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
-  /** The notes of a backup inside another operation may be published, and the tools' output names tables. */
+  /**
+   * Set for a backup inside another operation. Its notes may be published, so they leave out the output of the
+   * database's tools, which names tables.
+   */
   readonly isNested: boolean;
   /** When the hook action that takes this backup times out. */
   readonly untilMs?: number | undefined;
@@ -58,7 +62,7 @@ export class BackupProofs {
   readonly #resolved: Resolved;
   readonly #options: ProofsOptions;
   readonly #pending = new Map<string, PendingProof>();
-  /** By service. A dump that an earlier replay vouches for has none. */
+  /** The outcome for each service. There is none for a dump that needs no replay because an earlier one has passed. */
   readonly #outcomes = new Map<string, Outcome>();
 
   constructor(ctx: OperationContext, resolved: Resolved, options: ProofsOptions) {
@@ -71,7 +75,10 @@ export class BackupProofs {
     return { stack: this.#resolved.desired.stack, service };
   }
 
-  /** The rest of the time is for storing the archive, and after an earlier failure for reading the server's files too. */
+  /**
+   * Returns when a replay must end, so that the hook's timeout leaves time to store the archive. After an earlier
+   * failed replay, it also leaves time to read the server's files.
+   */
   #getDeadline(proofs: DumpProofs): number | undefined {
     const { untilMs } = this.#options;
     const nowMs = this.#ctx.deps.clock.nowMs();
@@ -134,7 +141,10 @@ export class BackupProofs {
     return reason;
   }
 
-  /** It needs nothing of the live stack. Returns false if a replay has failed, so that the backup must start over. */
+  /**
+   * Runs the postponed replays, which need nothing of the live stack. Returns false if one has failed, in which case
+   * the backup must start over.
+   */
   async replayPending(): Promise<boolean> {
     for (const [service, proof] of this.#pending) {
       const verdict = await this.#replay(service, proof);
@@ -175,7 +185,7 @@ export class BackupProofs {
       if (outcome?.kind === 'replayed') recordReplay(deps.state, database, outcome.dump);
       if (outcome?.kind === 'unproven') warnings.push(describeDumpProblem(service, outcome));
       if (hasFailed(proofs) && services.includes(service) && outcome?.kind !== 'replayed') {
-        // A drill has failed while this backup ran.
+        // The failure is that of a drill that ran during this backup, so it must stay on record for the next backup.
         if (dumped.some((other) => other.service === service)) continue;
         outcome ??= { kind: 'files', reason: proofs.problem?.reason ?? '' };
       }
@@ -193,7 +203,10 @@ export class BackupProofs {
   }
 }
 
-/** The proof reads the stored dump, as a restore would. No manifest tells the store yet where restic has it. */
+/**
+ * Reads the dump back from the store, as a restore would. A dump in restic is read from the repository directly,
+ * because the store finds it only through the manifest, which is not written yet.
+ */
 function readDump(deps: Dependencies, { payload }: TakenDump, signal: AbortSignal): AsyncIterable<Uint8Array> {
   const { archives } = requireArchiveTools(deps);
   const { restic, blob } = payload;

@@ -35,13 +35,13 @@ export interface ReadSourcesInput extends TransferListeners {
   /** Called when the services are back, just before other work may change the stack. */
   readonly confirmRead: () => Promise<void>;
   readonly signal: AbortSignal;
-  /** Called as soon as other work cannot delay the services. It may be called again. */
+  /** Called once other work can no longer prolong the services' downtime. It may be called more than once. */
   readonly onDowntimeEnd?: () => void;
 }
 
 /**
- * Looks at the live stack for the last time, while the services become healthy. It is told how each service was
- * quiesced. The function that it returns builds what the caller makes of the records.
+ * A callback that reads what the caller needs of the live stack, while the services become healthy again. It gets the
+ * way in which each service was quiesced. It returns a function that builds the result from the stored records.
  */
 type Finish<T> = (modes: ReadonlyMap<string, Quiesce>) => Promise<(records: readonly PayloadRecord[]) => Promise<T>>;
 
@@ -101,7 +101,7 @@ class SourceReader {
   #copies: readonly SourceCopy[] = [];
   /** The copies that no stop can make more consistent, which are therefore read after it. */
   readonly #deferred = new Set<SourceCopy>();
-  /** The copies for which services with `auto` were stopped, with the paths that had changed until then. */
+  /** The copies for which services with `auto` had to be stopped, each with the paths that kept changing. */
   readonly #keptChanging = new Map<SourceCopy, readonly string[]>();
   #running: ReadonlySet<string> = new Set();
   readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
@@ -135,7 +135,7 @@ class SourceReader {
       const describe = await finish(replaceAuto(this.#modes, 'none'));
       endingRead = this.restarting.then(this.#input.confirmRead).then(() => turn.endRead());
       endingRead.catch(() => {});
-      // The services become healthy meanwhile.
+      // Store the copies while the services become healthy.
       const records: PayloadRecord[] = [];
       for (const copy of this.#copies) records.push(this.#markWriters(copy, await copy.store()));
       for (const copy of this.#copies) await copy.offerForReuse(this.#listAutoWriters(copy).length > 0);
@@ -151,7 +151,7 @@ class SourceReader {
   async #prepare(): Promise<void> {
     const { sources, move } = this.#input;
     this.#running = new Set(await this.#listRunningServices());
-    // Stopping a service that is down costs nothing, and needs no scan.
+    // If no service with `auto` is running, treat them all as `stop`, which costs nothing then and needs no scan.
     if (!this.#isRunningWith('auto')) this.#modes = replaceAuto(this.#modes, 'stop');
     const isStopCertain = this.#isRunningWith('stop', 'pause');
     const isAuto = this.#isRunningWith('auto');
@@ -176,7 +176,8 @@ class SourceReader {
     for (let retry = 0; retry < RETRIES && changed.length > 0; retry++) {
       let hasCopied = false;
       for (const copy of changed) if (await copy.copyAgain(this.#listAutoWriters(copy).length > 0)) hasCopied = true;
-      // The moment must come after the newest copy, so the data that has held still so far is scanned again too.
+      // All copies must match their data at one moment after the newest copy, so the unchanged data is scanned again
+      // too.
       if (hasCopied) changed = await findChanged(watched);
     }
     return changed;
@@ -188,7 +189,8 @@ class SourceReader {
     let pending = this.#copies.filter((copy) => !this.#deferred.has(copy));
     const mayStop = this.#isRunningWith('stop', 'pause', 'auto');
     if (mayStop || move !== undefined) for (const copy of this.#copies) await copy.assertReadable();
-    // This includes the services that may be stopped later on, because the downtime must not wait for a heal.
+    // Keep heals away from all services that may be stopped, even later on, because the downtime must not wait for a
+    // heal.
     await turn.keepFromHeals([...this.#modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service)));
     await this.#addHealedServices();
     const started = Promise.withResolvers<void>();
@@ -205,7 +207,8 @@ class SourceReader {
         const [stale] = await awaitAll([findChanged(pending.filter((copy) => !updated.includes(copy))), update()]);
         for (const copy of stale) copy.assertWorthReading();
         for (const copy of stale.filter(isQuiet)) await copy.complete(isDowntime);
-        // Stopping further writers moves the moment, so all data that can still change is scanned again after that.
+        // The archive shows the moment of the last stop, so after a further stop, all data that can still change is
+        // scanned again.
         pending = pending.filter((copy) => !isQuiet(copy));
         changed = stale.filter((copy) => !isQuiet(copy));
       } while (changed.length > 0);

@@ -15,7 +15,7 @@ export function findResticRepository(archives: ArchiveBackend): Pick<NodeReposit
   return { open: (_stack, signal) => repository.open(signal), read: repository.read.bind(repository) };
 }
 
-/** Throws RESTIC_UNFIT without restic. */
+/** Throws RESTIC_UNFIT if no usable restic program is installed. */
 export function openResticWriter(archives: ArchiveBackend, stack: string, signal: AbortSignal): Promise<BlobWriter> {
   const repository = findResticRepository(archives);
   if (repository) return repository.open(stack, signal);

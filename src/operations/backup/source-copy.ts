@@ -1,6 +1,7 @@
 // The copy that a backup makes of one volume, folder or file, and whether that copy still equals the data. A copy is a
-// restic snapshot, an advance copy on the data's disk, the tar of the last backup, or a tar that is read in one go.
-// read-sources.ts decides when each step runs.
+// restic snapshot, an advance copy on the data's disk, the tar of the last backup, or a tar that is read in one go. A
+// scan gives a fingerprint of the data, by which changes are found. A write barrier makes sure that every later write
+// changes that fingerprint. read-sources.ts decides when each step runs.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
@@ -23,7 +24,10 @@ import type { ReportBytes } from '../transfer-meter.ts';
 import { readLastManifest } from './blob-writer.ts';
 import type { ReusablePayloads } from './reusable-payloads.ts';
 
-/** So much can change during a longer pass that a second one, before the stop, shortens the downtime. */
+/**
+ * If the first pass over the running data took this long, so much may have changed that a second pass before the stop
+ * shortens the downtime.
+ */
 const SLOW_PASS_MS = 60_000;
 
 export interface SourceToRead {
@@ -66,7 +70,7 @@ export interface CopyContext {
  */
 export type CopyTiming = 'directly' | 'before-move' | 'before-stop' | 'while-still';
 
-/** A payload that was not copied in advance cannot be reused after all. */
+/** Thrown when the last backup of some data turns out not to be reusable, and no advance copy was made instead. */
 export class ReuseFailed extends Error {}
 
 export class SourceCopy {
@@ -84,7 +88,10 @@ export class SourceCopy {
   #expectedBytes: number | null = null;
   /** The newest fingerprint. Null if the data was not scanned, or if a scan proves nothing about it. */
   #latest: PayloadFingerprint | null = null;
-  /** The digest from before the last write barrier. Whatever was read since is valid while the data keeps this digest. */
+  /**
+   * The fingerprint's digest from before the last write barrier. Whatever was read since is valid while the data keeps
+   * this digest.
+   */
   #baseline: string | null = null;
   #hasCopy = false;
   /** How long each pass that ran beside the services took. */
@@ -98,7 +105,10 @@ export class SourceCopy {
     this.#context = context;
   }
 
-  /** Whether scans decide if the data must be copied again. Other data is read, or its advance copy updated, in any case. */
+  /**
+   * Whether scans decide if the data must be copied again. Data that is not watched is read, or its advance copy is
+   * updated, whether or not it has changed.
+   */
   get isWatched(): boolean {
     return this.#timing === 'while-still' || (this.#tree !== null && this.#timing !== 'directly');
   }
@@ -108,7 +118,7 @@ export class SourceCopy {
     return this.#hasCopy && this.#baseline !== null && this.#baseline === this.#latest?.digest;
   }
 
-  /** Whether the copy is known to need work that reads only the changes. */
+  /** Whether there is a restic snapshot or an advance copy that still has to take in the latest changes. */
   get needsUpdate(): boolean {
     return (this.#tree ?? this.#staged) !== null && !(this.isWatched && this.isCurrent);
   }
@@ -152,12 +162,15 @@ export class SourceCopy {
     return mayHoldStill && this.#copyLive(true);
   }
 
-  /** No service is stopped for a read that is bound to fail. */
+  /** Throws if the data cannot be read, so that no service is stopped for a read that is bound to fail. */
   async assertReadable(): Promise<void> {
     if (!this.#hasCopy) await this.#context.payloads.assertReadable?.(this.entry.source, this.#buildScanOptions());
   }
 
-  /** Call it for a copy that `confirm` has rejected during the stop. A second short stop costs less than a whole read. */
+  /**
+   * Call this if `confirm` has rejected the copy while the services are stopped. If the copy was the last backup, it
+   * throws ReuseFailed, because an advance copy and a second short stop cost less downtime than reading everything now.
+   */
   assertWorthReading(): void {
     if (this.#reused && this.#gainsFromStaging())
       throw new ReuseFailed(`${this.entry.label} changed just before the stop`);
@@ -174,7 +187,7 @@ export class SourceCopy {
     const options = this.#startRead(activity, { isLive: false, isDowntime });
     const countsChanges = this.#context.listLiveWriters(this.entry).length > 0;
     if (this.#tree) await this.#copyTree(this.#tree, activity, options, { isDowntime, countsChanges });
-    // A repository of the operator's own may be anywhere.
+    // The store or the operator's own restic repository may be far away, so keep the tar on disk and upload it later.
     else if (isDowntime && payloads.hold && (deps.archives?.isRemote || plain)) {
       this.#held = await payloads.hold(source, options);
       if (this.#held.isComplete) return;
@@ -199,8 +212,9 @@ export class SourceCopy {
   }
 
   /**
-   * Offers only data that stayed the same across the stop and the restart. A service that writes whenever it stops would
-   * otherwise make every backup start over, and the read of a disk that was unmounted meanwhile would be reused.
+   * Lets the next backup reuse this copy, but only if the data stayed the same across the stop and the restart. A
+   * service that writes whenever it stops would otherwise make every backup start over, and the read of a disk that was
+   * unmounted meanwhile would be reused.
    */
   async offerForReuse(hasHeldStill: boolean): Promise<void> {
     const { reusable } = this.#context;
@@ -223,7 +237,7 @@ export class SourceCopy {
     return this.#latest;
   }
 
-  /** restic gets a snapshot of its own for each archive, so its sources are always read. */
+  /** Data that goes to restic never reuses the last backup, because each archive gets a restic snapshot of its own. */
   #isReusable({ isReusable }: PayloadFingerprint): boolean {
     return isReusable && this.#context.reusable !== null && !this.#tree && !this.entry.plain;
   }
@@ -336,7 +350,10 @@ export class SourceCopy {
     this.#passesMs.push(clock.nowMs() - startedAtMs);
   }
 
-  /** Announces a read and returns its options. The next scan judges a read that `isLive`, so it counts no changed files. */
+  /**
+   * Announces a read and returns its options. A read beside the running services (`isLive`) counts no changed files,
+   * because the next scan decides whether its result is valid.
+   */
   #startRead(
     activity: string,
     { isLive, isDowntime }: { readonly isLive: boolean; readonly isDowntime: boolean },
@@ -351,7 +368,8 @@ export class SourceCopy {
       signal,
       exclude,
       plain,
-      // A running server changes the folder whose contents are left out.
+      // In a rebuilt folder, whose contents are left out, the database server keeps running and changes the folder
+      // itself.
       allowChanging: isLive || listLiveWriters(this.entry).length > 0 || identity.rebuilt !== undefined,
       onChanged: (path) => void (isLive || changedFiles.add(path)),
       onProgress: (doneBytes) => report(activity, doneBytes, totalBytes),
@@ -372,7 +390,8 @@ export class SourceCopy {
       signal,
       isDowntime,
       allowChanging,
-      // Finding the changed files costs a scan, and only the record of live data counts them.
+      // Finding the changed files costs a scan, so ask for them only if writers keep running and the archive records
+      // the count.
       ...(onChanged && countsChanges && { onChanged }),
       ...(onStall && { onStall }),
       onProgress: (doneBytes, totalBytes) => report(activity, doneBytes, totalBytes),

@@ -1,4 +1,5 @@
-// Finds the dump settings with which a restore could bring no row back, before a backup has to refuse them.
+// Validates a stack's dump settings, so that those with which a restore could not bring the data back are reported
+// before a backup fails on them.
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
 import { type ComposeProject, listMounts, type ServiceMount } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
@@ -31,7 +32,8 @@ export function validateDumps(input: DumpSettings): readonly Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
   const problem = hasDumpJobs(settings) && planDumpJobs(stack, settings, model, storage).problem;
   if (problem) {
-    // Apps with such settings were accepted before, and their first boot starts every service.
+    // Settings that come from an app only get a warning, because earlier releases accepted them, and the first boot
+    // after such an app's restore starts every service.
     const severity = hasDumpJobs(stack.backup) ? 'error' : 'warning';
     diagnostics.push({
       ...base,
@@ -66,7 +68,7 @@ export function validateDumps(input: DumpSettings): readonly Diagnostic[] {
   return diagnostics;
 }
 
-/** Has one entry for each mount. */
+/** Describes what a backup does with the storage of each mount. Storage that is mounted twice appears twice. */
 function listStorage({
   settings,
   model,

@@ -1,4 +1,5 @@
-// Moves the write-ahead log of a stopped PostgreSQL server past all that its archive may hold.
+// Makes a stopped PostgreSQL server continue its write-ahead log under later file names than any that it may already
+// have archived. PostgreSQL's own log archiving usually fails on a name that exists.
 import { ADVANCE_LOG, FIND_ARCHIVING_OWNER, nameNextSegment } from '../../core/databases/write-ahead-log.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -12,7 +13,7 @@ export interface StoppedServer extends Omit<Tool, 'command' | 'user'> {
 
 export interface LogOutcome {
   readonly isAdvanced: boolean;
-  /** What the operator must know. */
+  /** What happened to the log and what to do next, for the operator. */
   readonly status: string;
 }
 

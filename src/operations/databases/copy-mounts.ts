@@ -54,7 +54,7 @@ done
 printf .
 `;
 
-/** Each folder precedes its entries. The data directory is among them, and is empty. */
+/** Returns the mounted files and folders, each folder before its entries. The data directory is included, but empty. */
 export async function copyMounts(
   { deps, containerId }: DatabaseServer,
   dataDirectory: string,

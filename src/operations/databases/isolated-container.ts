@@ -6,10 +6,13 @@ import type { DatabaseKind } from '../../core/databases/recipe.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type SideContainer, startSideContainer } from './side-container.ts';
 
-/** Without a network, the server has none of the live addresses, and cannot reach the archive of its write-ahead log. */
+/**
+ * Arguments for an isolated PostgreSQL server. Without a network, it cannot listen on the live server's addresses or
+ * reach the archive of its write-ahead log.
+ */
 const POSTGRES_SETTINGS = ['listen_addresses=localhost', 'logging_collector=off', 'archive_mode=off'];
 
-/** The caller's model decides what the server mounts. */
+/** Starts the service without a network or init scripts. It mounts whatever the Compose model in `input` declares. */
 export async function startIsolatedContainer(
   deps: Dependencies,
   kind: DatabaseKind,

@@ -1,4 +1,5 @@
-// Makes sure that the container of a dump's proof is removed with its volumes, also after a crash.
+// Makes sure that the container in which a backup tries out a dump (a proof) is removed with its volumes, also after a
+// crash.
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import { runUnfenced } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
@@ -6,7 +7,9 @@ import { withGate } from '../guards/with-stack-run.ts';
 
 const REMOVAL_TIMEOUT_MS = 2 * 60_000;
 
-/** The lease tells a running proof from one whose process has ended. */
+/**
+ * Holds a lease on the container during `work`. A recorded container whose lease is free was left by a dead process.
+ */
 const withProofLease = <T>(
   { deps }: OperationContext,
   container: string,

@@ -15,13 +15,18 @@ export interface LiveServer {
   readonly dataDirectory: string;
 }
 
-/** These reach the host, or would hide the copied files or keep them from being copied. */
+/**
+ * Service settings that the trial server does not get. They give access to the host, or would hide the files that are
+ * copied into its container, or would keep them from being copied.
+ */
 const DROPPED_KEYS = [
   ...['privileged', 'cap_add', 'cap_drop', 'security_opt', 'userns_mode'],
   ...['configs', 'secrets', 'tmpfs', 'read_only'],
 ];
 
-/** This is the last look at the live server, so a deploy may replace it while the dump is replayed. */
+/**
+ * Gathers all that the replay needs from the live server, so that a deploy may replace that server during the replay.
+ */
 export async function describeProofServer(
   resolved: Resolved,
   { server, container, service, dataDirectory }: LiveServer,

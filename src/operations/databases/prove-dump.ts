@@ -28,9 +28,9 @@ export interface ProofInput {
 
 export type Verdict =
   | { readonly kind: 'replayed' }
-  /** `output` may name tables and quote values. */
+  /** The dump cannot be restored. `output` may name tables and quote values, so it must not be published. */
   | { readonly kind: 'failed'; readonly reason: string; readonly output: readonly string[] }
-  /** The cause says nothing about the dump. */
+  /** The replay could not be made or finished, for a reason that says nothing about the dump, such as a full disk. */
   | { readonly kind: 'unproven'; readonly reason: string };
 
 interface ProofOptions {
@@ -67,7 +67,9 @@ async function assertRoom({ deps }: OperationContext, sizeBytes: number, signal:
 const createNoRoomFault = (): Fault =>
   new Fault('PAYLOAD_NO_SPACE', "there is no room for a replay, which would fill the disk of Docker's volumes");
 
-/** Throws if the attempt says nothing about the dump. */
+/**
+ * Replays the dump and returns the verdict. Throws if the replay ended for a reason that says nothing about the dump.
+ */
 async function judgeReplay(
   ctx: OperationContext,
   container: string,
@@ -76,7 +78,8 @@ async function judgeReplay(
 ): Promise<Verdict> {
   const { deps } = ctx;
   const { database } = input;
-  // In the stack's own project, a deploy could remove the container and leave its volumes behind.
+  // The container gets a Compose project of its own. In the stack's project, a deploy could remove the container and
+  // leave its volumes behind.
   const projectDir = `${getStacksDir(deps.settings.stateDir)}/${container}`;
   const desired = { ...input.container.desired, project: container, projectDir };
   await startIsolatedContainer(deps, database.kind, { ...input.container, name: container, desired }, parent);
@@ -124,11 +127,17 @@ async function replay(server: DatabaseServer, input: ProofInput, signal: AbortSi
 export const listOutput = ({ data: { output } }: Fault): readonly string[] =>
   Array.isArray(output) ? output.map(String) : [];
 
-/** Shared memory runs out with the same words, and would do so in a restore too. */
+/**
+ * A lack of shared memory gives the same message as a full disk. It counts against the dump, because a restore would
+ * run into it too.
+ */
 const isAboutFullDisk = (line: string): boolean =>
   /No space left on device|Disk (?:is )?full/i.test(line) && !line.includes('shared memory');
 
-/** The size is only an estimate, and other programs write too. The container sees its disk even if this process cannot. */
+/**
+ * Resolves when the disk is nearly full. The check before the replay is not enough, because the size is an estimate and
+ * other programs write too. `stat` runs in the container, since this process may not see that disk.
+ */
 async function waitForFullDisk(
   { deps }: OperationContext,
   container: string,

@@ -1,5 +1,6 @@
-// Runs a recipe in the container of a database server. Messages of faults are published, so the names of tables and the
-// output of tools go only into `data.output`.
+// Inspects, dumps and replays a database by running its recipe, the shell scripts for that kind of server, in the
+// server's container. Messages of faults are published, so the names of tables and the output of tools go only into
+// `data.output`.
 
 import { PassThrough } from 'node:stream';
 import { readAtMost } from '../../core/async/read-at-most.ts';
@@ -56,7 +57,7 @@ interface DumpSummary {
 }
 
 export interface Replayed {
-  /** That of the dump, as `Dump.getSchemaDigest` gives it. */
+  /** The digest of the replayed dump's schema, as `Dump.getSchemaDigest` gives it. */
   readonly schemaDigest: string;
   /** The statements that failed, each with its error. They name tables, so they must not be published. */
   readonly skipped: readonly string[];
@@ -187,7 +188,7 @@ export class DatabaseServer {
     const { tables, missing } = matchCatalog(dumped, before, isSame ? before : await listTables());
     if (missing.length > 0)
       throw this.#createFault(command, `the dump lacks ${plural(missing.length, 'table')} of the server`, missing);
-    // Such a value may have been written since the caller asked.
+    // A value that a dump cannot hold exactly may have been written since the caller checked, so check again.
     const inexact = await this.findInexactValues();
     if (inexact) throw this.#createFault(command, inexact);
     onEnd({ tables, schemaDigest: digester.finish() });
@@ -281,7 +282,10 @@ done`;
     return tables;
   }
 
-  /** The closing dot tells a complete answer from one that a lost connection has cut short. */
+  /**
+   * Runs a script and returns its output. A dot is printed after the script, to tell a complete answer from one that a
+   * lost connection has cut short.
+   */
   async #query(command: Command): Promise<string> {
     const answer = await readAtMost(
       this.#stream({ ...command, script: `(${command.script}\n)\nprintf .` }),

@@ -21,7 +21,7 @@ export interface SideContainer extends Pick<JobInput, 'name' | 'desired' | 'mode
   readonly image: string;
 }
 
-/** The model's service defines the whole container. It replaces an earlier container of that name. */
+/** Starts a container that takes all its settings from the model's service. It replaces an earlier one of that name. */
 export async function startSideContainer(
   { jobs, settings }: Dependencies,
   input: SideContainer,
@@ -47,7 +47,7 @@ export interface Tool {
   readonly command: readonly string[];
   /** Default: root. */
   readonly user?: string;
-  /** The only data that it sees. */
+  /** The only volumes and folders that the tool's container gets. */
   readonly mounts?: readonly ToolMount[];
 }
 

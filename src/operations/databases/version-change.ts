@@ -65,7 +65,10 @@ export function findUnrecordedUpgrade(deps: Dependencies, stack: string): Restor
   return last && last.startedAtMs > (deps.store.applied(stack)?.atMs ?? Number.POSITIVE_INFINITY) ? last.plan : null;
 }
 
-/** Lists the servers that get a new container. A revert may drop the declaration too, so an upgraded server counts without it. */
+/**
+ * Lists the PostgreSQL services that the deploy gives a new container. A server that Windlass has upgraded counts even
+ * if `databases` no longer declares it, because a revert in git may drop the declaration too.
+ */
 export function listGuardedServers(
   deps: Dependencies,
   { name, stack, diff, resolved, applied }: EvaluatedStack,
@@ -83,7 +86,10 @@ export function listGuardedServers(
   });
 }
 
-/** An image that has yet to be pulled or built is not judged. The deploy asks again when it has it. */
+/**
+ * Lists the servers whose new image has another major version than their files. An image that has yet to be pulled or
+ * built is skipped, and the deploy checks again when it has the image.
+ */
 export async function listVersionChanges(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -91,7 +97,7 @@ export async function listVersionChanges(
 ): Promise<readonly VersionChange[]> {
   const changes: VersionChange[] = [];
   for (const service of listGuardedServers(deps, evaluated)) {
-    // A Swarm's images are on its workers, and a preview may look into no container.
+    // Compare only the tags on Swarm, whose images are on the workers, and in a preview, which may not read containers.
     const change = evaluated.resolved.desired.swarm
       ? compareTags(evaluated, service)
       : await compareWithFiles(deps, evaluated, service, options).catch(
@@ -227,11 +233,14 @@ async function readImageMajor(
   return exitCode === 0 ? parseMajor(output.at(-1)) : null;
 }
 
-/** A restore brings its own files, and `--without-data` asks for none. */
+/**
+ * A restore is not held, because it brings its own database files. Nor is a deploy with `--without-data`, which does
+ * not want the old files.
+ */
 export const isExemptFromHold = (deps: Dependencies, evaluated: EvaluatedStack): boolean =>
   evaluated.allowedLoss === 'any' || (isRestoring(deps, evaluated) && !evaluated.images.isRollback);
 
-/** It only reads. */
+/** Returns the fault with which a change of major version would hold the deploy, or null. It starts no container. */
 export async function findUpgradeHold(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   if (listGuardedServers(deps, evaluated).length === 0 || isExemptFromHold(deps, evaluated)) return null;
   const [change] = await listVersionChanges(deps, evaluated, {

@@ -25,8 +25,8 @@ export interface ConcludedDeploy {
 }
 
 /**
- * `facts` describe the stack before the deploy, but have its present hold. `fault` is null if the deploy succeeded.
- * Returns null after a cancellation, which leaves the status as it is.
+ * `facts` describe the stack before the deploy, except that `facts.hold` is current. `fault` is null if the deploy
+ * succeeded. Returns null after a cancellation, which leaves the status as it is.
  */
 export async function concludeDeploy(
   ctx: OperationContext,
@@ -37,7 +37,7 @@ export async function concludeDeploy(
 ): Promise<ConcludedDeploy | null> {
   const { outcome, rollBack, healApplied, healTimes } = conclude(facts, fault, policy);
   if (outcome === null) return null;
-  // Unless a hold superseded the deploy, the status describes the newer commit.
+  // A hold or a newer commit has superseded the deploy. After a newer commit, this evaluation is out of date.
   if (fault?.code === 'CANCELLED') return { outcome, current: facts.hold ? evaluated : null, next: null };
   if (healTimes) ctx.deps.state.stack.healTimes.put(evaluated.name, healTimes);
   const observed = await observeAgain(ctx, evaluated).then(

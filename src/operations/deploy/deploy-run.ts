@@ -60,7 +60,9 @@ export interface DeployRun {
     evaluated: EvaluatedStack,
     ctx: Pick<StepContext, 'signal' | 'note'>,
   ) => Promise<void>;
-  /** Only a signed upgrade and a rehearsal set it. Any other deploy is held by a new major version. */
+  /**
+   * Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version.
+   */
   readonly upgradeDatabases?: UpgradeDatabases | undefined;
   /** Adds a finished hook phase, successful or not, to the run's record. */
   recordHook(stack: string, hook: HookRecord): void;

@@ -60,7 +60,9 @@ export interface DeployOptions {
    * selects the hooks.
    */
   readonly operation?: 'restore';
-  /** Set if the caller holds the stack's lease and has passed the gate, as a restore always has. */
+  /**
+   * Set if the caller holds the stack's lease and has checked that nothing blocks the deploy, as a restore always has.
+   */
   readonly isNested?: boolean;
   readonly upgradeDatabases?: DeployRun['upgradeDatabases'];
   readonly signal?: AbortSignal;
@@ -111,7 +113,8 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { store, clock } = deps;
   // A failure quotes the log of a container, which may still have an earlier value.
   if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(deps, name);
-  // A release that crashed after its deploy, or whose deploy was cut short, has no failed run that holds its log.
+  // Save the log of the release that a rollback replaces. If it crashed after its deploy, or that deploy was cut short,
+  // no failed run holds its log.
   const replacedLogs = new Map<string, KeptLog | null>();
   for (const evaluated of options.dryRun ? [] : stacks)
     if (determineDeployOperation(evaluated, evaluated.attempt) === 'rollback' && !evaluated.attempt?.lastFault)
@@ -271,7 +274,7 @@ async function returnToOldVersion(run: DeployRun, stack: string, fault: Fault): 
   await revertProjectFiles(run, stack);
   const evaluated = run.stacks.get(stack);
   try {
-    // As after a crash, the next deploy finishes a cancelled one. A suspended stack gets none.
+    // After a cancellation, the services stay stopped for the next deploy to finish, unless the stack is suspended.
     if (evaluated && (fault.code !== 'CANCELLED' || isSuspended(run.ctx, evaluated.stack)))
       await restoreStoppedServices(run.ctx, evaluated);
   } catch {

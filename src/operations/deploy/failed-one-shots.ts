@@ -1,6 +1,6 @@
-// Lets a rollback get past the one-shots of its target. They run again, because they may copy assets. But an old
-// migration tool usually refuses a newer schema, and that must not keep the old version down. The same holds for the
-// restore of an archive that was made after such a rollback.
+// Lets a rollback go on when a one-shot of the old version fails. The one-shots run again, because they may copy
+// assets. But an old migration tool usually refuses a newer schema, and that must not keep the old version down. The
+// same holds for the restore of an archive that was made after such a rollback.
 
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
@@ -29,7 +29,10 @@ export const mayFail = (deps: Dependencies, evaluated: EvaluatedStack, service: 
     deps.store.attempt(evaluated.name)?.operation === 'rollback' &&
     listProvenOneShots(deps, evaluated).includes(service));
 
-/** Records and reports the failures that the deploy gets past. Returns whether there were any, so that it looks again. */
+/**
+ * Records and reports the failed one-shots that the deploy may ignore. Returns whether there were any, in which case
+ * the caller must check the stack's health again.
+ */
 export async function excuseFailedOneShots(
   parent: OperationContext,
   evaluated: EvaluatedStack,
@@ -59,7 +62,10 @@ export async function excuseFailedOneShots(
   return hasExcused;
 }
 
-/** A revert in git is a deploy like any other, so its one-shots must succeed. The operator needs to know the way out. */
+/**
+ * Adds the `windlass rollback` command to the fault if a one-shot has failed after a revert in git. Such a revert is a
+ * deploy like any other, so its one-shots must succeed, and only a rollback gets past them.
+ */
 export function withRollbackHint(deps: Dependencies, evaluated: EvaluatedStack | undefined, fault: Fault): Fault {
   if (fault.code !== 'ONE_SHOT_FAILED' || !evaluated || evaluated.rolledBackFrom) return fault;
   const { name, resolved, images } = evaluated;

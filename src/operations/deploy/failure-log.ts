@@ -77,7 +77,10 @@ export const getFaultLog = ({ code, data: { service, log } }: Fault): KeptLog | 
     ? { service, lines: log }
     : null;
 
-/** A hook's fault stays as it is, because the service is only a guess at why the hook failed. */
+/**
+ * Attaches a service's log to the fault. A hook's fault stays as it is, because the service is only a guess at why the
+ * hook failed.
+ */
 export const withLog = (fault: Fault, { service, lines }: KeptLog): Fault =>
   fault.code === 'HOOK_FAILED'
     ? fault

@@ -9,7 +9,9 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployRun, DeployTarget } from './deploy-run.ts';
 import { createJobReporter } from './report-waiting.ts';
 
-/** For a step that leaves the containers as it found them, and so may end at any moment. */
+/**
+ * Makes a step end as soon as the deploy is superseded. Use it only for steps that leave the containers as they are.
+ */
 export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
   ...step,
   execute: (ctx, target) =>

@@ -69,7 +69,8 @@ export async function withRehearsalTurn(
   } catch (error) {
     const { message } = asFault(error, 'CANCELLED');
     if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
-    // The controller would repeat a cancelled deploy at once, and with it the rehearsal.
+    // Report an operator's cancellation as a failed rehearsal. The controller would repeat a cancelled deploy at once,
+    // and with it the rehearsal.
     if (!isCancelledBy(error, 'operator')) throw error;
     throw new Fault('REHEARSAL_INCONCLUSIVE', `the update was not rehearsed: ${message}`, { data: { stack } });
   }

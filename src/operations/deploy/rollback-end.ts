@@ -1,4 +1,5 @@
-// What it means that a new version from git ends a rollback: which services come back as they were rolled back.
+// Ends a rollback when git has a new version of the stack, and reports the services for which that brings back the very
+// version that was rolled back.
 import type { StackVersion } from '../../core/state/stack-version.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -8,14 +9,20 @@ import { deleteRollback, isRejectedBy, readRollback } from '../reconcile/wanted-
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findLastChange } from '../source/last-change.ts';
 
-/** A version that cannot be resolved is null. */
+/**
+ * The version that was rolled back, the one that the rollback returned to, and the new one from git. A version that
+ * cannot be resolved is null.
+ */
 export interface RollbackVersions {
   readonly rejected: StackVersion | null;
   readonly target: StackVersion | null;
   readonly proposed: StackVersion | null;
 }
 
-/** Lists the services that were rolled back and would return unchanged. There are none if what failed has changed. */
+/**
+ * Lists the services that the proposed version would deploy exactly as they were when they were rolled back. The list
+ * is empty if the service or hook that caused the rollback has changed.
+ */
 export function listReturningServices(
   { cause }: RollbackRecord,
   { rejected, target, proposed }: RollbackVersions,
@@ -33,7 +40,7 @@ export const describeRollbackEnd = (returning: readonly string[]): string =>
     ? `the version of ${returning.join(', ')} that was rolled back is deployed again`
     : 'the stack follows git again';
 
-/** Returns the record that a deploy of this evaluation makes obsolete. */
+/** Returns the stack's rollback record if a deploy of this evaluation makes it obsolete. */
 function findOutdatedRollback({ deps }: OperationContext, evaluated: EvaluatedStack): RollbackRecord | null {
   const rollback = readRollback(deps, evaluated.name);
   return rollback?.isHeld || evaluated.rolledBackFrom || isRejectedBy(rollback, evaluated) ? null : rollback;
@@ -49,14 +56,15 @@ export async function findRollbackEnd(ctx: OperationContext, evaluated: Evaluate
     target: await ctx.versions.read(name, rollback.instead),
     proposed: await ctx.versions.read(name, snapshot.revision.commit),
   });
-  // The record outlasts a revert in git, after which the stack is Ready without a deploy.
+  // After a revert in git, the stack is Ready without a deploy and the rollback record is left over. That rollback has
+  // already ended for the user, so it is mentioned only if a service returns.
   const isOver = ctx.deps.store.conditions(name).find(({ type }) => type === 'Ready')?.status !== 'False';
   return isOver && returning.length === 0 ? null : describeRollbackEnd(returning);
 }
 
 /**
- * Call this when a new version from git is deployed. If git later returned to the rejected one, the record would take
- * the stack back past this version.
+ * Deletes the rollback record. Call this when a new version from git is deployed. Otherwise, if git later returned to
+ * the rejected version, the record would roll the stack back to a version older than this one.
  */
 export async function endRollback(ctx: OperationContext, evaluated: EvaluatedStack): Promise<void> {
   const { name: stack, snapshot } = evaluated;

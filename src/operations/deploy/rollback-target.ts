@@ -1,4 +1,5 @@
-// Chooses the version that a manual rollback returns to. It goes back from what runs, whatever git has since.
+// Chooses the version that a manual rollback returns to. It counts back from the version that runs, not from git's
+// newest commit.
 
 import { Fault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
@@ -62,8 +63,9 @@ export async function findRollbackTarget(
 }
 
 /**
- * Whether the attempt is the release that the operator wants to take back. An update that a rehearsal or a database
- * upgrade keeps out only waits. One that fails before it changes anything cannot be why the running services fail.
+ * Whether the unfinished deploy is the release that the operator wants to take back. An update that waits for a
+ * rehearsal or a database upgrade is not. Nor is one that has changed nothing while the services are unhealthy, because
+ * it cannot be the cause.
  */
 function isUnderWay({ deps }: OperationContext, attempt: Attempt, { fleet }: FleetSnapshot): boolean {
   const { stack, operation, lastFault } = attempt;
@@ -97,7 +99,7 @@ async function listCandidates(
     return hasFailed && attempt.touched ? [...older, same] : [same, ...older];
   }
   const older = await listOlderVersions(ctx, stack, versions, 0);
-  // Git has already gone back, and only the old version's one-shot is in the way.
+  // If a revert in git is stuck on the old version's one-shot, that old version is the default target.
   const isStuckRevert = attempt.lastFault?.code === 'ONE_SHOT_FAILED' && attempt.digest !== current.digest;
   const reverted = isStuckRevert ? older.filter(({ digest }) => digest === attempt.digest) : [];
   const isLost = (await readInputs(ctx, stack, current)) === null;
@@ -123,7 +125,10 @@ async function listOlderVersions(
   return [];
 }
 
-/** Returns null if the commit is lost, as after a force push. Another error of git must not select another target. */
+/**
+ * Returns a digest of the stack's inputs in that commit, or null if the commit is lost, as after a force push. Any
+ * other error of git is thrown, so that it cannot make the rollback choose another target.
+ */
 async function readInputs(ctx: OperationContext, stack: string, { revision }: DeployedVersion): Promise<string | null> {
   try {
     return digestInputs(await ctx.versions.readFleet(revision), stack);

@@ -97,7 +97,10 @@ export function finishImageRollback(state: State, stack: string): void {
   else state.stack.rollbacks.put(stack, rest);
 }
 
-/** A restore that finishes later would replace the rollback, so the operator has to decide again afterwards. */
+/**
+ * Throws during an unfinished restore. That would replace the rollback when it finishes, so the operator has to decide
+ * afterwards.
+ */
 export function assertNotRestoring(deps: Dependencies, stack: string): void {
   const restore = BLOCKING_STATES.restore(deps, { stack });
   if (restore)
@@ -157,7 +160,7 @@ export async function recordManualRollback(
     ...(earlier ? { images: earlier.images } : {}),
     ...(earlier?.digest === rejected.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });
-  // The rollback is the newer decision, and keeps git's version out in the restore's place.
+  // The rollback is the newer decision, so it replaces the restore's hold. It keeps git's version out as well.
   if (restored) store.deleteHold(stack, restored.kind, restored.service);
   resetOneShotAttempts(ctx.deps, stack);
   rejectImages(ctx.deps, stack, Object.fromEntries(replaced));
@@ -179,7 +182,10 @@ export const findPostponingHold = ({ store, clock }: Dependencies, stack: Loaded
     clock.nowMs(),
   );
 
-/** Identifies the state that git declares. If that is invalid, the deployed one is rejected, to which git may return. */
+/**
+ * Returns the digests of the version that the rollback rejects, which is the one in git. If that is invalid, the
+ * deployed version is rejected instead, because git may return to it.
+ */
 async function describeRejected(
   ctx: OperationContext,
   name: string,

@@ -40,7 +40,10 @@ export function findDeployedVersion(
   return known[findVersionIndex(known, wanted)];
 }
 
-/** Call this before the stack's previous version is overwritten, from which a missing list is rebuilt. */
+/**
+ * Stores the list of versions if the stack has none yet. Call this before the record of the previous version is
+ * overwritten, because a missing list is rebuilt from that record.
+ */
 export function keepDeployedVersions(deps: Dependencies, stack: string): void {
   const { deployedVersions } = deps.state.stack;
   const applied = deployedVersions.get(stack) ? null : deps.store.applied(stack);
@@ -77,7 +80,10 @@ export function recordRestoredVersion(deps: Dependencies, stack: string): void {
   );
 }
 
-/** A fix may arrive before a rollback has succeeded, and the version that the rollback was leaving stays rejected. */
+/**
+ * Drops the versions that a recorded rollback leaves. A fix may arrive before the rollback has succeeded, and those
+ * versions must stay rejected all the same.
+ */
 function withoutRejected(
   deps: Dependencies,
   stack: string,
@@ -105,7 +111,10 @@ const listDeploys = ({ store }: Dependencies, stack: string): readonly RunRecord
     .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
     .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore');
 
-/** Earlier releases stored only the previous version, even if it was rejected. The run history tells the rest. */
+/**
+ * Builds the list for a stack that an earlier release of Windlass deployed. Those releases stored only the previous
+ * version, even if it was rejected, so the rest comes from the run history.
+ */
 function rebuildVersions(deps: Dependencies, applied: Applied): readonly DeployedVersion[] {
   const { stack, desired } = applied;
   const { previous: stored, rollbacks, rejectedImages } = deps.state.stack;

@@ -1,5 +1,5 @@
-// Heals the services that the controller's deploy leaves alone, during its long steps. The controller cannot do that itself,
-// because the deploy is its one worker for that stack.
+// Heals the services that the controller's deploy leaves alone, during that deploy's long steps. The controller's own
+// healing cannot, because it runs one operation per stack at a time.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findAppliedRole } from '../../core/diff/one-shots.ts';
@@ -93,7 +93,7 @@ async function planDeployedHeal(run: DeployRun, latest: EvaluatedStack, step: st
   if (!applied || applied.desired.swarm) return null;
   const { observer, revisions } = run.ctx.forStack(stack);
   const deployed = await revisions.evaluateApplied(name, await observer.observeStacks([applied.desired]));
-  // The backup comes after the new files are written, which the old version of a service must not start with.
+  // By the backup step, the new files are already written. An old service that mounts files must not start with those.
   const mounting = step === 'back-up' ? applied.desired.services.filter(({ mounts }) => mounts.length > 0) : [];
   const excluded = mounting.map((service) => service.name);
   return deployed && stack.drift === 'heal' ? planHeal(run, { ...deployed, attempt: null }, excluded) : null;
@@ -130,7 +130,7 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
       images.updates[service.name],
   );
   const hooks = ctx.deps.state.hookJournal.all().filter((state) => state.run.stack === name);
-  // Between its actions, a pre phase may itself be starting the dependencies of a job.
+  // Do not heal between the actions of a pre hook, which may itself be starting the dependencies of a job.
   if (hooks.some(({ services, current }) => services && !current)) return null;
   // A backup tool or a hook's job may have stopped a service in order to work on its data.
   const stopped =

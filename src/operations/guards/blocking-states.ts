@@ -29,7 +29,7 @@ export interface GuardSubject {
   readonly desired?: Desired;
   /** Set for work that goes on beside a running job, such as the fix for a failing stack. */
   readonly ignoresJobs?: boolean;
-  /** Set by a caller that leaves a running backup or rehearsal to the operation's own gate. */
+  /** Set to ignore a running backup or rehearsal, because the operation will check for those itself when it starts. */
   readonly ignoresActivities?: boolean;
   /** The services that a repair changes. By default, all. */
   readonly services?: readonly string[];
@@ -60,7 +60,7 @@ export const BLOCKING_STATES = {
   'replacement-pending': detectPendingReplacement,
   switch: detectSwitch,
   job: detectJob,
-  /** A backup reads the data or runs its hooks. */
+  /** A backup is reading the stack's data or running its hooks. */
   backup: (deps, subject) => toBlocker(subject, findActivityInTheWay(deps, subject.stack, 'backup')),
   'stopped-for-backup': detectStopForBackup,
   storing: detectStoring,
@@ -162,7 +162,10 @@ function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject)
 export const listRunningJobs = ({ state }: Pick<Dependencies, 'state'>, stack?: string): readonly RunningJob[] =>
   state.stack.jobs.list(stack === undefined ? '' : toJobId(stack, '')).flatMap(({ running }) => running ?? []);
 
-/** A job holds no lease of its stack, and outlives the process that started it. */
+/**
+ * Finds a running job by its record, because a job does not hold its stack's lease and outlives the process that
+ * started it.
+ */
 function detectJob(deps: Dependencies, { stack, ignoresJobs }: GuardSubject): Blocker | null {
   const [running] = ignoresJobs ? [] : listRunningJobs(deps, stack);
   if (!running) return null;
@@ -185,7 +188,10 @@ function detectStopForBackup(deps: Dependencies, subject: GuardSubject): Blocker
   return isAffected ? toBlocker(subject, findActivityInTheWay(deps, stack, 'backup')) : null;
 }
 
-/** A second backup would only compete with the first for the store, but a move cannot do without its own. */
+/**
+ * Blocks a backup while an earlier one is still being stored, because they would only compete for the store. A move's
+ * backup is not blocked, since the move cannot do without it.
+ */
 function detectStoring(deps: Dependencies, subject: GuardSubject): Blocker | null {
   const others = subject.request ? [] : listOtherActivities(deps, subject.stack);
   return toBlocker(

@@ -1,4 +1,4 @@
-// Work fails in many ways when its signal aborts. This finds the error that says who has cancelled it.
+// Work fails with all kinds of errors when its signal aborts. This file finds the one that says who cancelled the work.
 import { Fault } from '../../core/fault.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 

@@ -13,7 +13,7 @@ export const BLOCKED_BY = {
   // A new version would invalidate the stored plan of a claimed request, whose approvals are already spent.
   deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
   prune: ['restore', 'move', 'claim', 'rehearsal', 'backup', 'job'],
-  // A request waits for running jobs before its claim, which then keeps new ones out.
+  // A request waits for running jobs before it is claimed for execution. The claim then keeps new jobs out.
   job: JOB_BLOCKERS,
   // An operator may need a job to repair these two states, but a schedule would run it blindly.
   'scheduled-job': [...JOB_BLOCKERS, 'half-deployed', 'unfinished-work'],
@@ -36,7 +36,7 @@ export const BLOCKED_BY = {
   'backup-step': ['stopped-for-move', 'switch'],
   // A drill or rehearsal works on a copy.
   drill: [],
-  // Recovery only finishes what a crashed process began. The hooks and stops of a running backup look the same.
+  // Crash recovery must wait for a running backup, whose hooks and stopped services look like those of a crashed one.
   'crash-recovery': ['backup'],
 } as const satisfies Record<string, readonly BlockingState[]>;
 

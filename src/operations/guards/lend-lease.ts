@@ -3,12 +3,13 @@ import { Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ACTIVITY_POLL_MS } from './with-activity.ts';
 
-/** What runs beside such a step holds the lease for one restart or one repair. */
+/** How long to wait for the lease after the step. Other work holds it only for one restart or one repair. */
 const RECLAIM_MS = 60 * 60_000;
 
 /**
- * The caller must have an activity in the way, so that nothing deploys the stack meanwhile. The lease is taken back
- * even after a cancellation, because the operation needs it in order to record its end.
+ * Releases the stack's lease during `work`. The caller must have an activity with `isInTheWay`, so that nothing deploys
+ * the stack meanwhile. The lease is taken back even after a cancellation, because the operation needs it in order to
+ * record its end.
  */
 export async function withoutLease<T>(deps: Dependencies, stack: string, work: () => Promise<T>): Promise<T> {
   const { heldLeases } = deps.state;

@@ -1,4 +1,5 @@
-// Cancels the backup or rehearsal that is in the way of a remedy, such as a rollback, or waits until it has ended.
+// Cancels the backup or rehearsal that blocks a remedy, and waits until it has ended. A remedy is urgent work that
+// repairs a stack, such as a rollback.
 import { Fault } from '../../core/fault.ts';
 import { nameActivity } from '../../core/status/activity.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
@@ -7,7 +8,10 @@ import type { Dependencies } from '../dependencies.ts';
 import { findBlocker, type GuardedOperation } from './find-blocker.ts';
 import { ACTIVITY_POLL_MS, cancelActivity } from './with-activity.ts';
 
-/** A deploy whose backup or rehearsal was cancelled still has to record that, under the stack's lease. */
+/**
+ * How long to wait for the stack's lease to become free. A deploy whose backup or rehearsal was cancelled still holds
+ * the lease while it records that.
+ */
 const RELEASE_WAIT_MS = 5_000;
 
 export interface Remedy {
@@ -24,7 +28,10 @@ interface WaitOptions {
   readonly note?: ((line: string) => void) | undefined;
 }
 
-/** Does not wait. Returns false if nothing is in the way, or something that the remedy must not cancel. */
+/**
+ * Asks the blocking backup or rehearsal to end, without waiting. Returns false if nothing blocks the remedy, or if the
+ * remedy must not cancel the work that does.
+ */
 export function cancelForRemedy(deps: Dependencies, { stack, operation, name, endsDeploys }: Remedy): boolean {
   const activity = findBlocker(deps, operation, { stack, ignoresJobs: true })?.activity;
   if (!activity?.isCancellable || (activity.isPartOfDeploy && !endsDeploys)) return false;

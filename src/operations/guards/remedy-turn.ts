@@ -1,7 +1,8 @@
-// Keeps a stack free of backups between the end of a cancelled one and the start of the remedy that cancelled it.
+// Reserves a stack for the urgent work, such as a rollback, that has cancelled a backup, so that no new backup starts
+// before that work does.
 import type { Dependencies } from '../dependencies.ts';
 
-/** The turn expires, because the process that wanted the stack may have been killed. */
+/** The reservation expires, because the process that wanted the stack may have been killed. */
 const TURN_MS = 10_000;
 
 export const reserveRemedyTurn = ({ state, clock }: Dependencies, stack: string): void =>
@@ -10,7 +11,7 @@ export const reserveRemedyTurn = ({ state, clock }: Dependencies, stack: string)
 export const hasRemedyTurn = ({ state, clock }: Dependencies, stack: string): boolean =>
   (state.activity.remedyTurns.get(stack) ?? 0) > clock.nowMs();
 
-/** Call this under the stack's lease, which keeps backups out from then on. */
+/** Ends the reservation. Call this under the stack's lease, which keeps backups out from then on. */
 export function endRemedyTurn({ state }: Dependencies, stack: string): void {
   if (state.activity.remedyTurns.get(stack) !== null) state.activity.remedyTurns.delete(stack);
 }

@@ -55,7 +55,10 @@ export class RunRecorder {
     this.#deps.store.putRun(this.record);
   };
 
-  /** It is stored at once, also for a run that has ended, because the container is about to be removed. */
+  /**
+   * Stores a container's log with the run at once, even if the run has ended, because the container is about to be
+   * removed.
+   */
   keepLog(log: KeptLog): void {
     this.#record = { ...this.record, log };
     this.#deps.store.putRun(this.#record);

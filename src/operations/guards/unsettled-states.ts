@@ -1,15 +1,18 @@
-// Detects the states in which earlier work has left a stack unfit for a job that nobody watches.
+// Detects the states in which unfinished work makes it unsafe to run an unattended job on a stack.
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Whether the deployed version would meet the data or the files of a newer one. */
+/**
+ * Whether an unfinished deploy has changed the stack or completed hooks, so that a job of the deployed version could
+ * meet the data or the files of a newer one.
+ */
 export function isHalfDeployed({ store }: Dependencies, stack: string): boolean {
   const attempt = store.attempt(stack);
   if (attempt === null || attempt.operation === 'heal') return false;
   return attempt.touched === true || attempt.completedPhases.length > 0;
 }
 
-/** Whether an open post phase is due, and no request will end it. */
+/** Whether the post hooks that an operation still owes should run now, and no running request will run them. */
 export const isPhaseDue = ({ state, clock }: Dependencies, { request, retryAtMs }: OpenPhase): boolean =>
   retryAtMs <= clock.nowMs() && (request === undefined || state.request.intents.get(request) === null);
 

@@ -1,4 +1,5 @@
-// Runs slow work under a record that all processes see, and ends that work when one of them asks for it.
+// Runs slow work, such as a backup or a rehearsal, as an activity: all processes see its record, and any of them can
+// ask for its cancellation.
 import { Fault } from '../../core/fault.ts';
 import { assertLeasesHeld, isLeaseLost } from '../../state/lease-scope.ts';
 import {
@@ -25,7 +26,10 @@ export interface RunningActivity {
   update(change: Partial<Pick<ActivityRecord, 'isInTheWay' | 'isStoring' | 'isWaiting' | 'run' | 'stopped'>>): void;
 }
 
-/** The first reason stays, except that an operator overrules a remedy, after which the work would be repeated. */
+/**
+ * Asks the activity to end. The first reason stays, except that an operator's replaces that of a remedy such as a
+ * rollback, because work that a remedy has cancelled would be repeated.
+ */
 export function cancelActivity(deps: Dependencies, activity: Subject, reason: Omit<Cancellation, 'instance'>): void {
   const earlier = findCancellation(deps, activity);
   if (!earlier || (earlier.by === 'remedy' && reason.by === 'operator'))
@@ -43,7 +47,10 @@ export const toCancelledFault = ({ by, message }: Omit<Cancellation, 'instance'>
 export const isCancelledBy = (error: unknown, by: Cancellation['by']): boolean =>
   error instanceof Fault && error.data['cancelledBy'] === by;
 
-/** Throws LOCK_HELD if the slot is taken. After a cancellation, the error is CANCELLED and has `cancelledBy`. */
+/**
+ * Throws LOCK_HELD if the stack already has an activity in this `slot`. After a cancellation, the error is CANCELLED
+ * and has `cancelledBy`.
+ */
 export function withActivity<T>(
   deps: Dependencies,
   { slot, ...start }: ActivityStart,
@@ -91,6 +98,6 @@ function forgetActivity(deps: Dependencies, activity: ActivityRecord): void {
     records.delete(activity.id);
     if (cancellation) cancellations.delete(activity.id);
   } catch {
-    // The record counts for nothing once its lease is gone, and this error must not replace the result of the work.
+    // A leftover record is ignored once its lease is gone, and this error must not replace the result of the work.
   }
 }

@@ -1,4 +1,5 @@
-// Ends the post phase of an operation that did not succeed: runs its `always` actions, and names the others.
+// Ends the post hooks of an operation that did not succeed: runs the `always` actions, and reports the others as
+// skipped.
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { flattenActions } from '../../core/hook/action.ts';
 import { listSkippedActions, type OpenPhase, selectAlwaysActions } from '../../core/hook/open-phase.ts';
@@ -15,23 +16,27 @@ import { forgetPostPhase, listAbandonedPhases, type PhaseOwner, toOpenPhaseId } 
 import { appendToLatestRun, clearHookRun, toHookRecord } from './run-history.ts';
 import { runPhase } from './run-phase.ts';
 
-/** What made the operation fail, such as a reboot, may also keep the action's service down for a while. */
+/**
+ * A failed action is tried again, because what made the operation fail, such as a reboot, may also keep the action's
+ * service down for a while.
+ */
 const MAX_ATTEMPTS = 5;
 const RETRY_DELAY_MS = 60_000;
 
 interface EndOptions {
   /** Set unless the caller holds the stack's lease. */
   readonly takesLease?: boolean;
-  /** Never that of the operation, which may have been cancelled. */
+  /** Do not pass the signal of the failed operation, which may have been cancelled. */
   readonly signal?: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
-  /** By default, the run is added to the stack's latest entry in the history. */
+  /** Receives the record of the finished hook. By default, it is added to the stack's latest entry in the history. */
   readonly ended?: (hook: HookRecord) => void;
 }
 
 /**
- * Uses the deployed declaration, because its containers and data are the ones in place. Returns remarks for the
- * operation's failure, and never throws, which would hide that failure. What it cannot do is left to crash recovery.
+ * Runs the `always` actions of the deployed revision, whose containers and data are the ones in place. Returns remarks
+ * to add to the operation's failure, and never throws, which would hide that failure. What it cannot do is left to
+ * crash recovery.
  */
 export async function endPostPhase(
   ctx: OperationContext,
@@ -42,7 +47,7 @@ export async function endPostPhase(
   const { stack, operation } = owner;
   try {
     const open = deps.state.stack.openPhases.get(toOpenPhaseId(owner));
-    // An action could start a second writer next to the stack's successor.
+    // Run nothing for a stack that is moving or has been replaced: an action could start a second writer on its data.
     if (!open || getActiveMove(ctx, stack) !== null || findReplacement(deps, stack) !== null) return [];
     const gate = { signal: options.signal, leases: options.takesLease ? [stack] : [] };
     return await withGate(deps, [{ operation: 'crash-recovery', stack }], gate, (signal) =>

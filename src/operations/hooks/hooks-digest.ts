@@ -38,7 +38,10 @@ export function computeHooksDigest(stack: LoadedStack): string {
 export const digestDeclaration = (stack: LoadedStack): string => `${stack.sourceDigest}/${computeHooksDigest(stack)}`;
 
 interface Subject extends Pick<EvaluatedStack, 'stack' | 'snapshot' | 'resolved'> {
-  /** The digests of the services that only jobs run. For one that is missing, all of the stack's files count. */
+  /**
+   * The digests of the services that only jobs run. If a job's service is not in the map, all of the stack's files are
+   * hashed instead.
+   */
   readonly jobServices?: ReadonlyMap<string, string>;
 }
 

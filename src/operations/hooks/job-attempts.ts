@@ -1,4 +1,5 @@
-// Runs the attempts of a job outside any hook, through the ports of hooks. Unlike a hook's job, it survives its process.
+// Runs the attempts of a scheduled or manual job, with the code that runs the jobs of hooks. Unlike a hook's job, such
+// a job keeps running if the Windlass process that started it exits.
 import { raceAbort } from '../../core/async/race.ts';
 import { getErrorMessage } from '../../core/fault.ts';
 import type { JobSpec } from '../../core/hook/job.ts';
@@ -39,14 +40,14 @@ const INTERRUPTED: JobResult = {
   exitCode: null,
 };
 
-/** A method that throws may leave the job running. */
+/** Starts, follows and retries one run of a job. If a method throws, the job may still be running. */
 export class JobAttempts {
   readonly log: ActionLog;
   readonly #ctx: OperationContext;
   readonly #applied: Applied;
   readonly #options: FollowOptions;
   readonly #run: ActionRun;
-  /** These can watch and stop the job without its commit or its secrets. */
+  /** The dependencies with which the job can be watched and stopped without reading its commit or its secrets. */
   readonly #watcher: HookDeps;
   #showsOutput = true;
 
@@ -74,7 +75,8 @@ export class JobAttempts {
     return this.#watch(running, running.action.timeoutMs, async (signal) => {
       const { job } = running.action;
       const subject = await loadJobSubject(this.#ctx, this.#applied, job, signal);
-      // A new container gets only values that this process reads, but a running one may hold others.
+      // Register the secrets to redact. A new container gets only values that this process reads, but the running
+      // container of an `exec` job may hold others.
       if (job.context === 'exec') await this.#guardOutput(running);
       else await hideDeployedSecrets(this.#ctx, this.#applied.stack);
       const { secrets } = renderPhaseActions(withJobsAsTest(subject.stack, [job.name]), subject.snapshot, 'test');
@@ -100,7 +102,7 @@ export class JobAttempts {
     }));
   }
 
-  /** Returns false if the run must end instead. */
+  /** Waits for the delay before the next attempt. Returns false if the job was cancelled meanwhile. */
   async waitForRetry({ attempt }: RunningJob, { message }: JobResult): Promise<boolean> {
     const { signal } = this.#options;
     this.#note(`(attempt ${attempt} failed: ${message})`);
@@ -186,7 +188,10 @@ export class JobAttempts {
   }
 }
 
-/** A job may name the tag of a service, which an update that is not deployed yet has moved. */
+/**
+ * If the job's image has the same tag as a service's, gives the job the image that the service was deployed with. A
+ * pull for an update that is not deployed yet may have moved the tag.
+ */
 function pinOwnImage(job: JobSpec, { images = {}, desired }: Applied): JobSpec {
   if (job.context !== 'container') return job;
   const pin = Object.values(images).find(({ reference }) => job.image && isSameReference(reference, job.image));

@@ -15,14 +15,14 @@ export async function loadJobSubject(
 ): Promise<HookSubject> {
   const { deps } = ctx;
   let { stack, snapshot, resolved } = await loadDeployedSubject(ctx, applied, signal);
-  // No deploy has checked or decrypted the mounts of a job that nothing else uses.
+  // If no hook or schedule uses the job, no deploy has checked or decrypted its mounts, so do that now.
   if (job.context === 'container' && job.volumes?.some((text) => parseJobMount(text)?.kind === 'bind')) {
     stack = { ...stack, jobs: { ...stack.jobs, [job.name]: { ...stack.jobs[job.name]!, manual: true } } };
     const { desired } = await ctx.resolver.resolveForJob(stack, snapshot, undefined, signal);
     if (desired.decryptedJobVolumes) await writePlaintext(deps, desired);
     resolved = { ...resolved, desired };
   }
-  // A hook would get the images of the unfinished update.
+  // Use the deployed images. Resolving the revision as for a hook gives those of the unfinished update.
   if (deps.store.attempt(stack.name)?.imageUpdates) resolved = pinResolved(resolved, applied.images ?? {}, deps.engine);
   return { stack, snapshot, resolved, runningRevision: 'this' };
 }

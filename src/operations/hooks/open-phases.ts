@@ -1,4 +1,5 @@
-// Records the post phases of running backups, restores and transfers, so that a failure or a crash can still end them.
+// Records that a running backup, restore or transfer still owes its post hooks, so that their `always` actions also run
+// after a failure or a crash. Such a record is called an open phase.
 import { type OpenPhase, withResults } from '../../core/hook/open-phase.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -9,7 +10,7 @@ export type PhaseOwner = Pick<OpenPhase, 'stack' | 'operation' | 'request'>;
 
 export const toOpenPhaseId = ({ stack, operation }: PhaseOwner): string => `${stack}/post_${operation}`;
 
-/** Call it before the operation's pre phase. */
+/** Records that the operation owes its post hooks. Call this before its pre hooks run. */
 export function openPostPhase({ state }: Dependencies, owner: PhaseOwner): void {
   state.stack.openPhases.put(toOpenPhaseId(owner), { ...owner, results: {}, outputs: {}, attempts: 0, retryAtMs: 0 });
 }
@@ -24,7 +25,7 @@ export function recordPhaseProgress({ state }: Dependencies, result: HookResult)
   const id = `${result.state.run.stack}/${result.state.run.phase}`;
   const open = state.stack.openPhases.get(id);
   if (!open) return;
-  // A run of the `always` actions alone succeeds even if some of them fail.
+  // With `attempts` above 0, only the `always` actions ran, and such a run counts as successful even if some failed.
   if (result.isSuccessful && open.attempts === 0) state.stack.openPhases.delete(id);
   else state.stack.openPhases.put(id, withResults(open, result.state));
 }

@@ -23,7 +23,7 @@ export interface PhaseOptions {
   readonly signal: AbortSignal;
   /** For a deploy that a newer revision may supersede. */
   readonly supervision?: Omit<Supervision, 'stack' | 'phase'> | undefined;
-  /** For the pre phase of a deploy. */
+  /** Set for the pre phase of a deploy, so that the phase can start the services that its jobs depend on. */
   readonly deploy?: (PendingDeploy & { readonly services: DeployServices }) | undefined;
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;

@@ -8,7 +8,10 @@ import type { State } from '../../state/state.ts';
 export const hasBackups = (state: State, stack: LoadedStack): boolean =>
   stack.backup?.schedule !== 'never' && (state.stack.lastBackups.get(stack.name) !== null || hasSchedule(state, stack));
 
-/** The fleet's schedule is recorded only for a stack that has data. */
+/**
+ * Whether the stack has a backup schedule. One inherited from the fleet counts only once it is recorded, which happens
+ * only for a stack that has data.
+ */
 const hasSchedule = (state: State, stack: LoadedStack): boolean =>
   stack.inheritsBackupSchedule
     ? state.stack.backupSchedules.get(stack.name) !== null

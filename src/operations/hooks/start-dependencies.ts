@@ -121,7 +121,10 @@ export async function startDependencies(
 const listChanges = ({ diff }: EvaluatedStack, name: string): readonly Change[] =>
   diff.changes.filter(({ service }) => service === name);
 
-/** Adds the services of the remaining jobs whose profiles are not enabled. Those are never started, so they get no replicas. */
+/**
+ * Returns the stack's services, plus those that the remaining jobs use from profiles that are not enabled. The added
+ * services get no replicas, because they are never started.
+ */
 async function loadServices(
   ctx: OperationContext,
   { stack, snapshot, resolved }: HookSubject,
@@ -139,7 +142,7 @@ async function loadServices(
   return { ...resolved.desired, services };
 }
 
-/** Stands in for the deploy of a phase that resumes after a crash. */
+/** Builds the `PendingDeploy` for hooks that resume after a crash, when their deploy no longer runs. */
 export function describeInterruptedDeploy(parent: OperationContext, { stack, snapshot }: HookSubject): PendingDeploy {
   const { deps, evaluator, observer } = parent.forStack(stack);
   return {
@@ -150,7 +153,8 @@ export function describeInterruptedDeploy(parent: OperationContext, { stack, sna
     },
     async beginChange(evaluated) {
       const attempt = deps.store.attempt(stack.name);
-      // Only a deploy can uninstall a stack whose data this one may take over.
+      // This stack may take over the data of one that has left git. That one must stop first, which only a real deploy
+      // does.
       const [undeclared] = filterByNode(deps.store.allApplied(), stack.node).filter(
         (other) => other.prune && !snapshot.fleet.stacks.has(other.stack) && !snapshot.fleet.broken.has(other.stack),
       );

@@ -17,7 +17,10 @@ import { createHookDeps } from './hook-dependencies.ts';
 
 const RESTORE_MS = 5 * 60_000;
 
-/** Hands the services that a finished phase leaves scaled down to the deploy. Call it before the run is cleared. */
+/**
+ * Records the services that finished hooks have left scaled down, so that the deploy starts them again. Call this
+ * before the record of the hooks' run is cleared.
+ */
 export function recordKeptStopped({ deps: { store } }: OperationContext, state: HookState): void {
   const counts = listKeptStopped(state);
   const attempt = Object.keys(counts).length > 0 && store.attempt(state.run.stack);
@@ -91,7 +94,8 @@ function isUnreplaced(ctx: OperationContext, current: EvaluatedStack, name: stri
   if (replaced.includes(name)) return true;
   const service = desired.services.find((candidate) => candidate.name === name);
   if (!service || !applied) return false;
-  // A failed start-first update leaves no container, and a revert has nothing to replace.
+  // The old version must also come back if a failed start-first update has left no container, or if the commit was
+  // reverted, so that there is nothing to replace.
   return isMissing(name) || (findAppliedRole({ applied, desired }, service) === 'running' && !images.updates[name]);
 }
 
@@ -105,7 +109,7 @@ async function restoreService(
   const { applied, index, stack } = current;
   const { desired } = current.resolved;
   const ports = openPorts(ctx, current);
-  // The deploy's own signal may be the reason for the failure.
+  // Do not use the deploy's signal, whose abort may be the reason for the failure.
   const signal = AbortSignal.timeout(RESTORE_MS);
   const own = listServiceUses(applied?.desired ?? desired, index, name);
   // A service that neither revision declares may be the one-shot of a commit between them.
@@ -119,7 +123,8 @@ async function restoreService(
       !isServer(container.service) &&
       findWrittenUse(own, listContainerUses([container], index, { node: stack.node })),
   );
-  // One that its restart policy repeats has failed, and would never end.
+  // Wait for a one-shot on its first run. One that its restart policy repeats has failed and would never end, so stop
+  // it.
   if (oneShots.some(({ state, detail }) => state !== 'restarting' && !detail?.restartCount)) return false;
   await stopService({ deps: ctx.deps, signal }, oneShots, 'halt');
   if ((await ports.replicas(name, signal)) < count) await ports.scale(name, count, signal);
@@ -138,6 +143,6 @@ export async function stopFailedDependencies(
 ): Promise<void> {
   for (const name of started)
     if (ctx.runtimeFor(current.stack).assessService(current, name) === 'down')
-      // A global Swarm service cannot be scaled.
+      // Ignore a refusal, because a global Swarm service cannot be scaled.
       await openPorts(ctx, current).scale(name, 0, signal).catch(ignoreCodes('HOOK_FAILED'));
 }

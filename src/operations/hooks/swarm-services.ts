@@ -35,7 +35,8 @@ export async function placeJob(
     if (location instanceof Fault) throw location;
     if (!location.isShared) hostnames.set(location.swarmNode.ID, getHostname(location.swarmNode));
   }
-  // A folder may be a share, so it only places a job that nothing else does. A dump must land where the backup reads it.
+  // Run the job on the node of its host folder, so that a dump lands where the backup reads it. A folder may be a
+  // network share, so it decides only if no volume or constraint does.
   for (const location of Placement?.Constraints?.length ? [] : folders.map(({ Source }) => locations.get(Source)))
     if (hostnames.size === 0 && location && !(location instanceof Fault))
       hostnames.set(location.swarmNode.ID, getHostname(location.swarmNode));

@@ -21,7 +21,10 @@ const cache = new WeakMap<
   { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
 
-/** A temporary copy runs no job by itself, and may lack the services of one. */
+/**
+ * Drops `manual` and `schedule` from the jobs. A temporary copy of a stack never runs such jobs, and may lack their
+ * services.
+ */
 const withoutTriggers = (stack: LoadedStack): LoadedStack => ({
   ...stack,
   jobs: Object.fromEntries(

@@ -17,7 +17,10 @@ export interface Finding extends RegistryUpdate {
   readonly isRejected: boolean;
 }
 
-/** By service. What was found during the deploy of another image replaces that one once it is deployed. */
+/**
+ * Returns the updates that registry checks have found, by service. One that was found while another image was being
+ * deployed counts as replacing that image once it is deployed.
+ */
 export function readFindings(
   { state, store }: Pick<Dependencies, 'state' | 'store'>,
   stack: string,

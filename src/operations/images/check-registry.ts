@@ -115,11 +115,11 @@ export async function checkRegistry(
       if (earlier) updates[service.name] = earlier;
     }
   }
-  // A check that was requested meanwhile has the newer answer.
+  // Do not overwrite the result of a manual check that ran meanwhile, which is newer.
   if (!isRequested && state.stack.imageChecks.get(stack)?.checkedAtMs !== last?.checkedAtMs)
     return { found: [], newFailures: new Map(), newUnfollowed: [], hasRecovered: false };
   const [failure] = failures.values();
-  // Without a schedule, no later check would end the alert. Whoever asked gets the error.
+  // Without a schedule, store no failure, because no later check would end its alert. The caller still gets the error.
   if (!declared.imageSchedule) failures.clear();
   state.stack.imageChecks.put(stack, {
     checkedAtMs: clock.nowMs(),

@@ -12,7 +12,10 @@ import { deleteBuiltImage } from './built-images.ts';
 import { listSwarmProjects, recordTaskImages, toFetchedKey } from './fetched-images.ts';
 import { listArchivedImages, listDeclaredImages, listNeededImages } from './needed-images.ts';
 
-/** A rehearsal or the plan of a request pulls ahead of the deploy. Its image stays this long, or until a deploy ends. */
+/**
+ * How long an image that no deploy has used yet is kept, unless a deploy ends earlier. A rehearsal or the plan of a
+ * request pulls images ahead of the deploy.
+ */
 const PULLED_AHEAD_MS = 24 * 3600_000;
 
 interface OwnImage {
@@ -27,11 +30,14 @@ interface OwnImage {
 
 export interface OldImage extends OwnImage {
   readonly tags: readonly string[];
-  /** Such an image stays, because a registry may have deleted its digest. */
+  /** Whether an archive needs the image. It stays then, because its registry may no longer have it. */
   readonly isArchived: boolean;
 }
 
-/** Covers the context's node. It never throws, because an image that is left over harms no stack. The next call tries again. */
+/**
+ * Removes the old images on the context's node. It never throws, because an image that is left over harms no stack. The
+ * next call tries again.
+ */
 export async function removeUnusedImages(
   ctx: OperationContext,
   signal: AbortSignal,
@@ -49,7 +55,7 @@ export async function removeUnusedImages(
     builtFor,
     forget,
   }: OldImage): Promise<void> => {
-    // The engine refuses the ID of an image with several tags.
+    // The engine refuses to remove an image by ID while it has several tags, so remove the other tags first.
     for (const tag of tags.slice(1)) await deps.engine.removeImage(tag, signal);
     if (!(await deps.engine.removeImage(id, signal))) return;
     log(`removed the old image ${formatImage({ id, digest: null })} of ${deps.redact(name)}`, builtFor);
@@ -59,7 +65,10 @@ export async function removeUnusedImages(
     if (!image.isArchived) await remove(image).catch(report);
 }
 
-/** Lists Windlass's images on the context's node that at most an archive needs. It forgets those that are gone. */
+/**
+ * Lists the images that Windlass brought to the context's node and that nothing needs, except perhaps an archive. It
+ * also deletes the records of images that are gone.
+ */
 export async function listOldImages(
   ctx: OperationContext,
   includesPulled: boolean,
@@ -87,7 +96,7 @@ export async function listOldImages(
   };
   if (present.length === 0 || selectUnused([]).length === 0) return [];
   const archived = await listArchivedImages(deps, signal);
-  // A remote store takes its time, in which a deploy may have started.
+  // Check again, because a deploy may have started while a remote archive store was being read.
   return selectUnused(await listDeclaredImages(ctx)).map(({ record, image }) => ({
     ...record,
     tags: listTags(image),
@@ -98,7 +107,7 @@ export async function listOldImages(
 /** The containerd store may list a digest among the tags. */
 const listTags = ({ tags }: ObservedImage): readonly string[] => tags.filter((tag) => !tag.includes('@'));
 
-/** Whoever tags an image wants to keep it. */
+/** Whether the image has a tag that Windlass did not give it. Whoever added that tag wants to keep the image. */
 const hasOtherTag = ({ references }: OwnImage, image: ObservedImage): boolean =>
   listTags(image).some((tag) => !references.some((reference) => isSameReference(tag, reference)));
 

@@ -1,4 +1,5 @@
-// Records the images that Windlass brings to a node. One that was there before is somebody else's, and is never recorded.
+// Records the images that Windlass brings to a node, because only those may be cleaned up later. An image that was
+// already there belongs to somebody else, and is never recorded.
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { isSameReference } from '../../core/images/pins.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';

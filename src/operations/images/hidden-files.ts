@@ -33,7 +33,7 @@ export async function warnAboutHiddenFiles(
     if (!pin) return desired.services.find(({ name }) => name === service)?.image;
     return findObservedImage(index, pin.id)?.id ?? pin.digest ?? pin.id;
   };
-  // One replica stands for all of them.
+  // Check each mount of a service only once, even if the service has several containers.
   const uses = new Map(listObservedUses(after.desired, index).map((use) => [`${use.service} ${use.target}`, use]));
   let signal: AbortSignal | undefined;
   for (const use of uses.values()) {
@@ -66,7 +66,7 @@ async function findHiddenFiles(
   const engine = (await createLocator(deps, index)(location))?.engine;
   if (!engine || container === undefined) return [];
   const after = await engine.digestImageFiles({ image: images.after, folder, stack }, signal);
-  // The image of a database has nothing in its data folder.
+  // A volume hides nothing if the image's folder is empty, as the data folder of a database is.
   if (after.size === 0) return [];
   const project = await resolved.project(signal);
   const mounts = listMounts(project, service);

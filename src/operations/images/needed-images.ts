@@ -11,7 +11,10 @@ import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 
-/** The image of an app's job may be a template, so the rendered jobs count too. */
+/**
+ * Lists the images of the stack's jobs, both as declared and as rendered, because in an app the image may be a
+ * template.
+ */
 function listJobImages(subject: Pick<EvaluatedStack, 'stack' | 'snapshot'>): readonly string[] {
   const declared = Object.values(subject.stack.jobs).flatMap(({ image }) => image ?? []);
   if (declared.length === 0) return [];
@@ -21,7 +24,10 @@ function listJobImages(subject: Pick<EvaluatedStack, 'stack' | 'snapshot'>): rea
 const listServiceImages = (desired: Desired | null): readonly string[] =>
   desired?.services.flatMap((service) => [service.image, ...listAuxiliaryImages(service)]) ?? [];
 
-/** Call this when a deploy succeeds. `isNewVersion` says that the one before it becomes the target of a rollback. */
+/**
+ * Records the images of jobs, `pre_start` hooks and image mounts, so that the clean-up keeps them. Call this
+ * when a deploy succeeds. With `isNewVersion`, the images recorded so far are kept for a rollback.
+ */
 export function recordUnpinnedImages({ state }: Dependencies, evaluated: EvaluatedStack, isNewVersion: boolean): void {
   const before = state.stack.unpinnedImages.get(evaluated.name);
   const deployed = [...listJobImages(evaluated), ...evaluated.resolved.desired.services.flatMap(listAuxiliaryImages)];
@@ -50,7 +56,7 @@ export function listNeededImages(deps: Dependencies, { observed }: ObservedIndex
   ];
 }
 
-/** Returns the references that git's newest commit has, also for stacks that are not installed yet. */
+/** Returns the image references in git's newest commit, also for stacks that are not installed yet. */
 export async function listDeclaredImages(ctx: OperationContext): Promise<readonly string[]> {
   const snapshot = await readCurrentFleet(ctx);
   if (!snapshot) return [];
@@ -60,7 +66,10 @@ export async function listDeclaredImages(ctx: OperationContext): Promise<readonl
   ]);
 }
 
-/** Returns IDs, which on Swarm may be digests. Reads each manifest only once, because the archive store may be remote. */
+/**
+ * Returns the IDs of the images that archives need, which on Swarm may be digests. It reads each manifest only once,
+ * because the archive store may be remote.
+ */
 export async function listArchivedImages(
   { archives, state }: Dependencies,
   signal: AbortSignal,
@@ -75,7 +84,8 @@ export async function listArchivedImages(
     signal.throwIfAborted();
     stale.delete(id);
     let imageIds = state.archive.imageIds.get(id);
-    // A read error may pass. Any other damage rules out a restore, and must not stop the clean-up for good.
+    // A read error may be temporary, so the archive's images may still be needed. Any other damage rules out a restore,
+    // and must not stop the clean-up for good.
     if (!imageIds && entry.kind === 'damaged' && entry.code === 'ARCHIVE_FAILED')
       throw new Fault(entry.code, `cannot tell which images archive ${id.slice(0, 12)} needs: ${entry.why}`);
     if (!imageIds && kind === 'archive') {

@@ -21,7 +21,10 @@ export function describeDeployedJobs(
   return { ...(jobs.length > 0 && { jobs }), ...(jobInputs && { jobInputs }) };
 }
 
-/** A hook gets its script with the deploy that runs it. For any other job, a new script needs a deploy of its own. */
+/**
+ * Returns a digest of the inputs of the jobs that run outside hooks, so that a changed script causes a deploy. A hook's
+ * job needs none, because it gets its script with the deploy that runs it.
+ */
 export function digestJobInputs(subject: ResolvedStack): string | null {
   const { stack } = subject;
   const isUnhooked = (name: string): boolean =>

@@ -47,7 +47,8 @@ export async function execCommand(
     signal,
   );
   const place = isNew ? `a new container of ${service}` : service;
-  // The event outlasts a process that is killed, whose run nothing could close.
+  // Publish an event now, and write the history entry only at the end. If this process were killed, nothing could close
+  // an entry that says "running".
   publishEvent(deps, {
     stack,
     level: 'info',
@@ -66,7 +67,7 @@ export async function execCommand(
       message: `${place}: ${result}`,
     });
   const exitCode = await start().catch((error: unknown) => {
-    // The engine's message may quote the command.
+    // Record only the error's code, because the engine's message may quote the command.
     record(signal.aborted ? 'cancelled' : 'failed', asFault(error, 'ENGINE_REFUSED').code);
     throw error;
   });
@@ -100,7 +101,7 @@ async function findContainer(
   return () => ctx.deps.jobs.exec(container.id, input, input.terminal, signal);
 }
 
-/** Swarm has no API for this, so the command goes to the engine of a task's node. */
+/** Swarm has no API to run a command in a task, so the command goes to the engine of the task's node. */
 async function findTask(
   ctx: OperationContext,
   applied: Applied,
@@ -131,7 +132,7 @@ async function prepareNewContainer(
     throw new Fault('USAGE', '--new does not work on Swarm, which cannot attach to a task before it starts', {
       data: { cure: 'leave out --new, or commit the command as a job' },
     });
-  // With its `ttl`, the controller removes the container of a process that was killed.
+  // The `ttl` makes the controller remove the container if this process is killed.
   const defaults = toJobSpec(service, { apiVersion: 'windlass/v1', kind: 'Job', service, ttl: '1m' }) as ContainerJob;
   const job = { ...defaults, command, user };
   const subject = await loadJobSubject(ctx, applied, job, signal);

@@ -11,7 +11,7 @@ import { isUnexpired } from '../guards/active-holds.ts';
 export interface JobStatus extends ScheduleStatus {
   readonly name: string;
   readonly manual: boolean;
-  /** The first that applies. `pending` means that no run has succeeded or failed yet. */
+  /** The first of these states that applies. `pending` means that no run has succeeded or failed yet. */
   readonly state: 'paused' | 'overdue' | 'failing' | 'pending' | 'ok';
   /** Why the schedule starts no runs, or null. */
   readonly pausedBy: 'suspended' | 'stopped' | 'held' | 'undeclared' | null;
@@ -24,7 +24,10 @@ export interface JobStatus extends ScheduleStatus {
   readonly succeededAtMs: number | null;
 }
 
-/** A time further ahead comes from a clock that was wrong, and would stop the schedule until then. */
+/**
+ * A stored time that lies further in the future is ignored. It comes from a clock that was wrong, and would stop the
+ * schedule until then.
+ */
 const MAX_AHEAD_MS = 86_400_000;
 
 /** Lists the deployed jobs with `manual` or `schedule`, and any other that is running. It works without a controller. */
@@ -53,7 +56,7 @@ export function getJobStatus(
   const pausedBy = schedule ? (findStoredPause(deps, applied) ?? pause?.reason ?? null) : null;
   const lastMs = Math.max(0, ...[sinceMs, slotMs, pause?.skipsUntilMs ?? 0].filter((ms) => ms < nowMs + MAX_AHEAD_MS));
   const active = pausedBy === null ? schedule : undefined;
-  // A slot waits for the previous run, and for a deploy or backup.
+  // A scheduled run is not overdue while it waits for the previous run, or for a deploy or backup.
   const isUnderWay = (): boolean =>
     (running && nowMs < running.deadlineMs && isLocked(deps, id)) || isLocked(deps, applied.stack);
   const durationMs = last ? last.endedAtMs - last.startedAtMs : 0;
@@ -73,7 +76,10 @@ export function getJobStatus(
   };
 }
 
-/** The hold of a finished restore keeps only git out, and the stack is live. */
+/**
+ * Returns why the stored state pauses the stack's schedules, or null. The hold after a finished restore pauses none,
+ * because it only keeps git's changes out while the stack is live.
+ */
 function findStoredPause({ store, state, clock }: Dependencies, applied: Applied): JobStatus['pausedBy'] {
   if (isTemporaryStack(state, applied)) return 'undeclared';
   const holds = store.holds(applied.stack).filter((hold) => isUnexpired(hold, clock.nowMs()));
@@ -91,11 +97,11 @@ export function updateJobPause(
   const id = toJobId(applied.stack, job);
   const stored = state.stack.jobPauses.get(id);
   const declared = fleet.stacks.get(applied.stack) ?? fleet.stacks.get(declaredAs);
-  // A copy runs the jobs of its archive, which git may leave out for this very copy.
+  // A restored or cloned stack runs the jobs of its archive, but git may leave their schedules out for this stack.
   const isFromArchive = state.archive.syntheticCommits.get(applied.revision) !== null;
   let reason: JobPause['reason'] = null;
   if (!declared && (fleet.broken.has(applied.stack) || fleet.diagnostics.some(({ severity }) => severity === 'error')))
-    // A declaration that cannot be read changes nothing.
+    // The stack's declaration cannot be read, so its pause stays as it is.
     reason = stored ? stored.reason : isFromArchive ? 'undeclared' : null;
   else if (!declared || (isFromArchive && !declared.jobs[job]?.schedule)) reason = 'undeclared';
   else if (declared.suspend && isUnexpired(declared.suspend, clock.nowMs())) reason = 'suspended';
@@ -104,7 +110,10 @@ export function updateJobPause(
   state.stack.jobPauses.put(id, { reason, skipsUntilMs });
 }
 
-/** For a controller that was restored from its backup, and so does not know which slots have run since. */
+/**
+ * Drops the scheduled runs that are due. A controller that was restored from its own backup calls this, because it does
+ * not know which runs have taken place since.
+ */
 export function skipMissedSlots({ store, state, clock }: Dependencies): void {
   const { jobPauses } = state.stack;
   for (const { stack, jobs = [] } of store.allApplied())

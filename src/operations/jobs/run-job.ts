@@ -26,7 +26,7 @@ import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 
 export interface JobOptions extends FollowOptions {
-  /** Who runs the job. `schedule` uses up the slots that are due. */
+  /** Who runs the job. With `schedule`, this run counts for all scheduled times that are due. */
   readonly trigger: string;
   /** Refuses a job without `manual: true`. */
   readonly onlyManual?: boolean;
@@ -41,7 +41,10 @@ const getId = ({ run, action }: RunningJob): string => toJobId(run.stack, action
 /** Whether a process watches the job, and will record its result. */
 export const isFollowed = (deps: Dependencies, running: RunningJob): boolean => isLocked(deps, getId(running));
 
-/** What has overtaken or stopped the stack may be why the job failed, and its version must then not start again. */
+/**
+ * A failed job is not retried once a deploy, a stop or a restore has come in between. That may be why the job failed,
+ * and the job's old version must not start again.
+ */
 function mayRetry(deps: Dependencies, { run: { stack, digest, startedAtMs } }: RunningJob): boolean {
   const { store } = deps;
   const attempt = store.attempt(stack);
@@ -104,7 +107,9 @@ export async function runJob(
   });
 }
 
-/** Follows a job whose process has exited. Returns null if another one has finished it meanwhile. */
+/**
+ * Takes over a job whose Windlass process has exited. Returns null if another process has recorded its end meanwhile.
+ */
 export function resumeJob(
   parent: OperationContext,
   job: RunningJob,
@@ -144,7 +149,10 @@ function assertRunnable(stack: LoadedStack, job: string, { onlyManual }: JobOpti
     });
 }
 
-/** The files of its service are left out, because every release changes those. */
+/**
+ * Lists the files from git that the job itself mounts. Those that its service mounts are left out, because every
+ * release changes them.
+ */
 function listMountedFiles({ layout, jobs, files }: LoadedStack, job: string): LoadedStack['files'] {
   const directory = layout.kind === 'app' ? layout.app.directory : layout.directory;
   const sources = (jobs[job]?.volumes ?? []).flatMap((text) => parseJobMount(text)?.source ?? []);
@@ -185,7 +193,7 @@ async function followJob(
       saveLog();
     }
   };
-  // A state that cannot be written fails the run when its result is stored.
+  // Errors are ignored here. If the state cannot be written, the run fails when its result is stored.
   supervise().catch(() => {});
   try {
     let running = first;
@@ -207,7 +215,10 @@ async function followJob(
   }
 }
 
-/** The job's own record changes last, so that a crash repeats the rest instead of losing it. */
+/**
+ * Writes the history and the events first, and the job's own record last. After a crash in between, the job still
+ * counts as running, so these writes are repeated instead of lost.
+ */
 function recordResult(deps: Dependencies, running: RunningJob, result: JobResult): FinishedJob {
   const { state, clock } = deps;
   const { stack, job, trigger, revision, startedAtMs } = running.run;

@@ -61,7 +61,7 @@ export async function cancelRunningWork(
   }
   const isCancelled = (instance: string): boolean => cancelled.some((work) => work.instance === instance);
   while (listWork(deps, stack).some(({ instance }) => isCancelled(instance))) {
-    // A job outlives the process that started it, and no controller may be running that would stop it.
+    // A job outlives the process that started it. Take over such a job to stop it, since no controller may be running.
     const orphan = listRunningJobs(deps, stack).find((job) => isCancelled(job.run.id) && !isFollowed(deps, job));
     if (orphan)
       await resumeJob(ctx, orphan, { signal: new AbortController().signal, detach: signal }).catch(

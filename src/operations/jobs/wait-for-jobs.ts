@@ -1,4 +1,5 @@
-// How other work gets its turn among a stack's jobs: it overtakes them, stops them, or waits and goes before the next slot.
+// Decides what other work does about a stack's running jobs: it goes ahead regardless, stops them, or waits for them
+// and goes before their next scheduled run.
 
 import { isActionFixed } from '../../core/diff/job-fixes.ts';
 import { renderHooks, withJobsAsTest } from '../../core/render/hooks.ts';
@@ -14,7 +15,7 @@ import { isFollowed, resumeJob } from './run-job.ts';
 
 const POLL_MS = 1_000;
 
-/** Heals, rollbacks and the deploys of a failing stack do not wait. */
+/** Whether the deploy goes ahead while jobs run. Heals, rollbacks and the deploys of a failing stack do. */
 export const overtakesJobs = ({ store }: Dependencies, evaluated: EvaluatedStack): boolean =>
   getDeployKind(evaluated) === 'heal' ||
   evaluated.attempt !== null ||
@@ -24,12 +25,13 @@ export const overtakesJobs = ({ store }: Dependencies, evaluated: EvaluatedStack
     .conditions(evaluated.name)
     .some(({ type, status, reason }) => type === 'Healthy' && status === 'False' && reason !== 'Stopped');
 
-/** A job that hangs must not hold up its own fix. */
+/** Cancels the running jobs that the new commit changes, because a job that hangs must not hold up its own fix. */
 export function stopCorrectedJobs(
   deps: Dependencies,
   { stack, snapshot, rolledBackFrom, attempt }: EvaluatedStack,
 ): void {
-  // A rollback's jobs come from an older commit, and a deploy that keeps failing would stop every run.
+  // Cancel nothing for a rollback, whose jobs come from an older commit. Nor for a repeated deploy of the same commit,
+  // because one that keeps failing would cancel every run.
   if (rolledBackFrom || attempt?.revision === snapshot.revision.commit) return;
   for (const { run, action, scripts } of listRunningJobs(deps, stack.name)) {
     const kept = Object.keys(stack.jobs).filter((name) => name === action.job.name);
@@ -44,8 +46,8 @@ export function stopCorrectedJobs(
 }
 
 /**
- * Waits until none of the stacks runs a job, and returns a function that lets their slots start again. It follows the jobs
- * of a process that has exited, because no controller may be running.
+ * Waits until none of the stacks runs a job, and returns a function that lets scheduled runs start again. It takes over
+ * the jobs whose Windlass process has exited, because there may be no controller to do that.
  */
 export async function waitForJobs(
   ctx: OperationContext,

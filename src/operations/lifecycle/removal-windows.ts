@@ -11,14 +11,17 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { listOutgoingStacks } from './prune.ts';
 
-/** These are the stack's last windows, with the present ones of the controller and the present freezes of the fleet. */
+/**
+ * Combines the windows that the stack last declared with the controller's current windows and the fleet's current
+ * freezes.
+ */
 export async function listRemovalWindows(
   ctx: OperationContext,
   fleet: LoadedFleet,
   applied: Applied,
 ): Promise<readonly DeployWindow[]> {
   const { state, settings } = ctx.deps;
-  // An uninstall that has completed a hook phase is not left half done.
+  // An uninstall that has completed a hook phase obeys no window, so that it is not left half done.
   if (state.stack.uninstallPhases.get(applied.stack)?.length) return [];
   const own = state.stack.windows.get(applied.stack) ?? (await readDeployedWindows(ctx, applied));
   return selectWindows([...own, ...(fleet.freezes ?? [])], settings.windows);
@@ -28,16 +31,20 @@ async function readDeployedWindows(
   ctx: OperationContext,
   { stack, revision }: Applied,
 ): Promise<readonly DeployWindow[]> {
-  // The commit of a restore has no windows, and its archive may be out of reach.
+  // A restored stack runs a commit that was built from its archive. That has no windows, and the archive may be out of
+  // reach.
   if (ctx.deps.state.archive.syntheticCommits.get(revision)) return [];
   const snapshot = await ctx.versions.readFleet(revision).catch(ignoreCodes('GIT_OBJECT_MISSING'));
   const windows = omitFleetFreezes(snapshot?.fleet.stacks.get(stack)?.windows ?? []);
-  // Every deploy asks while the removal waits.
+  // Store the result, because every deploy asks for these windows while the removal waits.
   if (isInInventory(ctx.deps, stack)) ctx.deps.state.stack.windows.put(stack, windows);
   return windows;
 }
 
-/** A rename waits as a whole, so a deploy also obeys the windows of each removed stack that it takes over from. */
+/**
+ * Lists the windows of each removed stack that this one takes over from. The deploy obeys them too, so that both halves
+ * of a rename wait together.
+ */
 export async function listPredecessorWindows(
   ctx: OperationContext,
   evaluated: EvaluatedStack,

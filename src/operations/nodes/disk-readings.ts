@@ -22,7 +22,7 @@ const listUses = (disks: readonly DiskName[]): string =>
     .join(', ')
     .replace(/, ([^,]+)$/, ' and $1');
 
-/** Returns the first reading of each file system. `subject` names all that it holds. */
+/** Returns the first reading of each file system, with a `subject` that names everything that Windlass keeps on it. */
 export function mergeReadings(
   readings: readonly DiskReading[],
 ): readonly (DiskReading & { readonly subject: string })[] {

@@ -25,7 +25,10 @@ interface DeclaredStack {
   readonly fleet: LoadedFleet;
 }
 
-/** Decides about an untracked, writable bind source that the overlay does not have. `path` is a repository path. */
+/**
+ * Whether an untracked, writable bind source that the overlay does not have yet is to be created there, instead of in
+ * the state directory. `path` is a repository path.
+ */
 export async function startsInOverlay(declared: DeclaredStack, path: string): Promise<boolean> {
   const { deps, stack } = declared;
   const { hostFiles, store } = deps;
@@ -40,14 +43,17 @@ export async function startsInOverlay(declared: DeclaredStack, path: string): Pr
   if (listFolderMates(declared).length > 0) return false;
   if (!(await isCheckout(deps, overlay, layout.files)) || (await existsInState(declared, path))) return false;
   if (!isOverlayOnNode && (await hostFiles.getSides?.())) return false;
-  // Another stack's own copy of the folder would conflict with the new one.
+  // Stay out of the overlay if another stack has this folder in the state directory, because the two would conflict.
   const overlaps = (source: string): boolean => isAtOrBelow(source, path) || isAtOrBelow(path, source);
   return !store
     .allApplied()
     .some(({ desired }) => getNodeName(desired.stack) === stack.node && listStateSources(deps, desired).some(overlaps));
 }
 
-/** Two stacks of one Compose project, such as staging and production, must not come to share a folder by accident. */
+/**
+ * Whether Windlass created this overlay folder for another stack. Two stacks of one Compose project, such as staging
+ * and production, must not come to share a folder by accident.
+ */
 export const wasCreatedForOtherStack = (declared: DeclaredStack, path: string): boolean =>
   listFolderMates(declared).some(({ name }) => readPins(declared.deps.state, name).get(path)?.isNew);
 
@@ -69,13 +75,19 @@ function listStateSources({ settings }: Dependencies, { stack, services }: Desir
   return listWritableSources(services.flatMap(listContainerMounts)).flatMap((source) => pathWithin(tree, source) ?? []);
 }
 
-/** Nobody runs Compose in an overlay that holds only env files, and its owner may not expect data there. */
+/**
+ * Whether the overlay is a checkout, with `.git` or the Compose file. Nobody runs Compose in an overlay that holds only
+ * env files, and its owner may not expect data there.
+ */
 async function isCheckout({ hostFiles }: Dependencies, overlay: string, files: readonly string[]): Promise<boolean> {
   for (const path of ['.git', ...files.slice(0, 1)]) if (await hostFiles.stat(join(overlay, path))) return true;
   return false;
 }
 
-/** An empty folder counts, because a container may mount it, unless git's `.gitkeep` has created it. */
+/**
+ * Whether the state directory already has the folder. An empty one counts, because a container may mount it, unless it
+ * exists only for a file from git such as `.gitkeep`.
+ */
 async function existsInState({ deps, stack }: DeclaredStack, path: string): Promise<boolean> {
   const location = join(getTreeDir(deps.settings.stateDir, stack.name), path);
   if (!stack.files.some((file) => isAtOrBelow(file.path, path))) return (await deps.hostFiles.stat(location)) !== null;

@@ -54,7 +54,7 @@ export async function placeMounts(
     const pin = pins.get(path);
     if (!pin && mount.isWritable && (context.isFromArchive || isTrial)) continue;
     const isNested = [...placed.values()].some((outer) => isAtOrBelow(path, outer));
-    // A folder inside another mount must be where that mount is.
+    // A folder inside another mount must be where that mount is, so it cannot start in the overlay by itself.
     const mayBeNew =
       mount.isWritable &&
       mounts.every((other) => (other.path === declared ? other.kind === 'bind' : !isAtOrBelow(declared, other.path)));

@@ -14,7 +14,7 @@ import { listRehearsals } from '../rehearse/stored-results.ts';
 
 const MAX_RUNS = 100;
 const MAX_SEARCHED_COMMITS = 100;
-/** Each costs two calls of Compose. The stacks beyond it count as changed. */
+/** Comparing a stack costs two calls of Compose. Stacks beyond this limit count as changed. */
 const MAX_COMPARED_STACKS = 100;
 /** These settings can let a change through that has been waiting. */
 const GATE_SETTING = /^(?:suspend|adopt|onDataLeft|safeUpdates)/;
@@ -73,7 +73,10 @@ export async function readMergedChange(input: SectionInput, commit: string): Pro
   return { commit, stacks, errors };
 }
 
-/** Other pull requests may have been merged since `base`, and a rebase puts several commits on top of those. */
+/**
+ * Finds the branch's commit from just before this pull request was merged. That need not be `base`: other pull requests
+ * may have been merged since, and a rebase puts several commits on top of those.
+ */
 async function findCommitBefore({ ctx, base, head, changedPaths }: SectionInput, merged: string): Promise<string> {
   if (merged === head) return base;
   const { source } = ctx.deps;

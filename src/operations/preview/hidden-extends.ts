@@ -35,7 +35,8 @@ export function findHiddenExtends(
         usesPrivateValue ||= isPrivate(lookup(variable));
         return lookup(variable);
       });
-      // Compose is confined only where it gets plain paths.
+      // A file name with a variable is always hidden, because Compose can be kept from reading other files only if it
+      // gets plain paths.
       if (!String(file).includes('$') && (hasParent || !(usesPrivateValue || (file && hasUnreadFiles)))) return [];
       const inheritsImage = parts.slice(hasParent ? index : 0).every((part) => !part.fields.image);
       return { service: name, written: JSON.stringify(fields.extends), inheritsImage };
@@ -43,7 +44,7 @@ export function findHiddenExtends(
   );
 }
 
-/** Turns each into an extension key, which Compose ignores. */
+/** Renames each hidden `extends` in a Compose file to `x-extends`, which Compose ignores. */
 export function removeHiddenExtends(bytes: Uint8Array, hidden: readonly HiddenExtends[]): Uint8Array {
   if (hidden.length === 0 || !Buffer.from(bytes).includes('extends')) return bytes;
   let text = Buffer.from(bytes).toString();
@@ -80,11 +81,11 @@ export async function changesOnlyImages(
   const describe = ({ stack }: StackVersion): string =>
     JSON.stringify([stack.layout, stack.vars, stack.ports, stack.replicas, stack.runtime, stack.integrate]);
   if (describe(before) !== describe(after)) return false;
-  // Only the real values lead to all files of the stack.
+  // Include the files of the real stack, because a stack that was loaded with placeholder values may not list them all.
   const stacks = [before.stack, after.stack, realFleet.stacks.get(after.stack.name) ?? []].flat();
   const used = new Set(stacks.flatMap(({ files }) => files.map(({ path }) => path)));
   const { layout, place } = after.stack;
-  // What the Stack document gives to Compose was compared above.
+  // Leave out the file of the Stack document, whose settings for Compose were compared above.
   if (layout.kind === 'compose' && !layout.files.includes(place.file)) used.delete(place.file);
   const read = async ({ snapshot }: StackVersion, path: string): Promise<FileVersion | null> => {
     const entry = snapshot.listing.entries.find((other) => other.path === path);

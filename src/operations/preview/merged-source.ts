@@ -30,7 +30,7 @@ const isSame = (a?: TreeEntry, b?: TreeEntry): boolean => a?.oid === b?.oid && a
 const createConflictFault = (path: string): Fault =>
   notPreviewed(`${path} also changed on the tracked branch; merge that branch into this one`);
 
-/** A failure that is not the pull request's may name the host's files. */
+/** Reduces an error to its code unless the pull request caused it, because its message may name the host's files. */
 function hideHostFailure(error: unknown): never {
   const isHosts = error instanceof Fault && error.code !== 'TREE_REFUSED' && error.code !== 'GIT_OBJECT_MISSING';
   throw isHosts ? notPreviewed(`its fetch failed with ${error.code}`) : error;
@@ -93,7 +93,8 @@ export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOn
       commit: async (id) => (id === commit ? facts : source.commit(id)),
       list: async (id) => (id === commit ? { commit, entries, trees } : source.list(id)),
       async submodule(pin) {
-        // The comment could otherwise show any repository that the controller's credential can read.
+        // Fetch only known URLs. The preview's comment could otherwise show any repository that the controller can
+        // read.
         if (![...(await readSubmoduleUrls(source, target)).values()].includes(pin.url))
           throw notPreviewed('its URL is not on the tracked branch yet');
         return source.submodule?.(pin).catch(hideHostFailure) ?? null;

@@ -38,7 +38,7 @@ export interface PlaceholderRevision extends PublicRevision {
   readonly modelText: string;
   /** By service, the uses of variables that its resolved definition does not reflect. */
   readonly conversions: ReadonlyMap<string, string>;
-  /** It can be compared only with other versions that have the same placeholders. */
+  /** The result can be compared only with other versions that were resolved with the same placeholders. */
   computeVersion(): Promise<StackVersion>;
 }
 

@@ -86,7 +86,10 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   return mapTexts(report, (text) => placeholders.explain(text).replaceAll(UNCOMPARED, ''));
 }
 
-/** The services are those of the deployed stack, so nothing of the pull request meets the real ports. */
+/**
+ * Adds which services the update's backup would stop. They are found from the deployed stack, so nothing from the pull
+ * request reaches the real engine or secrets.
+ */
 async function addBackupStops(
   { ctx, signal }: SectionInput,
   report: StackReport,

@@ -1,5 +1,6 @@
-// Completes the preview of a stack that does not run the tracked branch, because it is held, rolled back, failing or
-// waiting. Its diff also contains what was merged earlier, so its versions tell what the pull request itself does.
+// Completes the pull request preview of a stack that does not run the tracked branch, because it is held, rolled back,
+// failing or waiting. The diff of such a stack also contains what was merged earlier, so the pull request's own effect
+// is found by comparing the stack's version on the branch with the proposed one.
 
 import type { StackReport } from '../../core/markdown/plan.ts';
 import { toRisks } from '../../core/plan/review.ts';
@@ -31,7 +32,7 @@ export async function reportHolds(
   const readVersion = (commit: string) => nodes.forNode(getNodeName(name)).resolver.readVersion(name, commit);
   const proposed = await readVersion(snapshot.revision.commit);
   const tracked = await readVersion(input.snapshot.revision.commit);
-  // A placeholder may hide that the stack mounts one of the changed files.
+  // A preview replaces private values with placeholders, which may hide that the stack mounts one of the changed files.
   const hasPrivatePaths = applied && (applied.desired.hasPrivateEnv || applied.desired.hostInputs);
   const mayChange = hasPrivatePaths && usesChangedFile(deps.settings, applied.desired, input.changedPaths);
   const isSame = proposed !== null && proposed.digest === tracked?.digest && !mayChange;
@@ -57,7 +58,8 @@ export async function reportHolds(
       });
       const isInEffect = !rejected || !tracked || tracked.digest === rejected.digest;
       if (isInEffect || returning.length > 0) risks.push(...toRisks('rollback', [describeRollbackEnd(returning)]));
-      // A pull request that itself names the version again does not bring it back as a side effect.
+      // Leave out the services that the pull request itself changes to the rejected version, since that is no side
+      // effect.
       const unasked = returning.filter(
         (service) => !tracked || tracked.services.get(service) === proposed?.services.get(service),
       );
@@ -73,7 +75,10 @@ export async function reportHolds(
   return { ...report, outcome, risks, notes };
 }
 
-/** Whether the operator has resumed this version while the pull request was open. A merge queue's commit has no number. */
+/**
+ * Whether the operator has resumed this version while the pull request was open. The commit of a merge queue belongs to
+ * no one pull request, so any open one counts for it.
+ */
 function isResumed(
   { ctx: { deps }, head, isQueued }: SectionInput,
   stack: string,

@@ -75,7 +75,7 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
       : reportNotPreviewed(name, 'it takes over running containers');
   const report = reportChanges(context, evaluated, prediction);
   if (!fault || fault.code === 'DEPENDENCY_NOT_READY') return report;
-  // The request needs the commit to be merged, so this must not keep it from that.
+  // An upgrade request needs this commit to be merged first, so the required upgrade is only a warning.
   if (fault.code === 'UPGRADE_REQUIRED' && Number(fault.data['to']) > Number(fault.data['from']))
     return {
       ...report,

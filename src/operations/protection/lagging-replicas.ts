@@ -26,7 +26,10 @@ export function listLaggingReplicas(
   });
 }
 
-/** With frequent backups the last archive is always young, however long the replica has been stuck. */
+/**
+ * Returns when the oldest backup that the replica has yet to catch up with ended. The age of the last archive would not
+ * do: with frequent backups it is always young, however long the replica has been stuck.
+ */
 function findFirstUncopiedMs({ state, store }: Dependencies, stack: string, replica: string): number | undefined {
   const completeAtMs = state.archive.replicatedAtMs.get(replica) ?? 0;
   const copied = new Set(listKnownCopies(state, replica).map(formatBackupRunMessage));

@@ -54,8 +54,9 @@ const RUN_PROTECT = 'run `windlass protect` in a checkout of the repository';
 const CHECK_CONTROLLER = 'check that `windlass run` or its timer is running';
 
 /**
- * Returns null for a stack that has no data of its own to answer for: it is not deployed, it is a temporary copy, or
- * another stack has replaced it. `declared` stands in for the records that an earlier release did not write.
+ * Returns null for a stack that has no data of its own to protect: it is not deployed, it is a temporary copy, or
+ * another stack has replaced it. `declared` is the stack in git, which is used if an earlier release of Windlass has
+ * not recorded its backup settings.
  */
 export function getProtection(deps: Dependencies, stack: string, declared?: LoadedStack): Protection | null {
   const { state, store } = deps;
@@ -71,7 +72,7 @@ export function getProtection(deps: Dependencies, stack: string, declared?: Load
   // A first deploy that has not succeeded may have left nothing to back up.
   if (!isApplied && !backup) return null;
   const isWanted = needs.hasData && !needs.isOptedOut;
-  // What a stack schedules is watched even if it has no data or has opted out.
+  // A schedule that fails is reported even if the stack has no data or has opted out of backups.
   const warnings = [
     ...listScheduleWarnings(stack, backup),
     ...(!needs.isOptedOut || state.stack.drillSchedules.get(stack) ? listDrillWarnings(deps, stack) : []),
@@ -87,7 +88,7 @@ export function hasWritableMounts({ state }: Dependencies, { stack, desired }: A
   return uses ? uses.some(({ isWritable }) => isWritable) : desired.services.some(({ volumes }) => volumes.length > 0);
 }
 
-/** For a stack whose settings are unknown, such as a clone that git does not declare. */
+/** Guesses the needs of a stack whose backup settings are unknown, such as a clone that git does not declare. */
 const guessNeeds = (deps: Dependencies, deployed: Applied): BackupNeeds => ({
   isOptedOut: false,
   hasData: hasWritableMounts(deps, deployed),
@@ -148,7 +149,7 @@ function* listArchiveWarnings(
     yield { kind: 'never', message: `the data has no archive, and no backups are scheduled${permission}`, help: setUp };
     return;
   }
-  // A backup that missed nothing has shown that a symlink leads to an allowed folder.
+  // A host path that seems forbidden may be a symlink to an allowed folder. A complete backup has shown that it is.
   const leftOut = last && !last.partial ? { ...needs, unallowed: [] } : needs;
   if (last?.partial || leftOut.unlisted.length + leftOut.unallowed.length > 0)
     yield {

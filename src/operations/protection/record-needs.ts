@@ -17,12 +17,15 @@ export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void 
   if (!deployed) return;
   const needs = findBackupNeeds(deps, stack, deployed.desired);
   if (canonicalText(needs) !== canonicalText(backupNeeds.get(stack.name))) backupNeeds.put(stack.name, needs);
-  // Whether a first deploy that failed has left anything to back up is a question for its node.
+  // A stack whose first deploy failed gets no schedule here, because only its node can tell whether it has any data.
   if (deps.store.applied(stack.name)) recordBackupSchedule(deps, stack.name, getDeclaredSchedule(deps, stack));
   recordDrillSchedule(deps, stack);
 }
 
-/** For a command that accepts a commit or deploys, since no controller may be running. */
+/**
+ * Records the backup settings of all stacks. A command that accepts a commit or deploys calls this, since no controller
+ * may be running.
+ */
 export async function recordCurrentNeeds(ctx: OperationContext): Promise<void> {
   const snapshot = await readCurrentFleet(ctx);
   for (const stack of snapshot?.fleet.stacks.values() ?? []) recordBackupNeeds(ctx.deps, stack);

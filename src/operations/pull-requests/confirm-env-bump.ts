@@ -16,7 +16,10 @@ import type { SectionInput } from './section.ts';
 
 const MAX_READ_FILES = 500;
 
-/** `source` serves the merge `commit`, whose other changes are known to be bumps. */
+/**
+ * `commit` is the merge of the pull request, and `source` can read it. The caller has checked that its other files
+ * change only image versions.
+ */
 export async function confirmEnvBump(
   { ctx: { deps }, snapshot, signal }: SectionInput,
   envFiles: readonly ChangedFile[],

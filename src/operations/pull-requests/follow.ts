@@ -12,7 +12,10 @@ const MAX_SEARCHED_COMMITS = 200;
 /** An outcome can stay open forever, for example while a stack is suspended. */
 const MAX_FOLLOW_MS = 30 * 24 * 3600_000;
 const MAX_FOLLOWED_PUSHES = 50;
-/** Pushes between two fetches cannot be told apart, so not only the tip gets a status. */
+/**
+ * How many of a fetch's new commits get a status. Several pushes between two fetches cannot be told apart, so the
+ * newest commit alone is not enough.
+ */
 const MAX_COMMITS_PER_FETCH = 10;
 
 const toKeyPrefix = (forge: Forge, branch: string): string => `${forge.repository}:${branch}:`;
@@ -139,7 +142,7 @@ export class PullRequestFollower {
       commit = (await source.commit(commit)).parents[0];
     }
     let branchTip = commit ?? scanned;
-    // A rewritten tip may have the status of its refusal.
+    // After a rewrite of the history, report on the tip, which may still show the status from when it was refused.
     if (commits.length === 0) this.#addPush(tip, (await source.commit(tip)).parents[0] ?? tip);
     for (const candidate of commits) {
       const merged = await this.#forge.findMergedPullRequests(candidate, signal);

@@ -55,7 +55,7 @@ interface Row {
   readonly outcome: Rehearsal['outcome'] | 'running' | 'queued' | 'without data' | 'not rehearsed';
   readonly code?: string | undefined;
   readonly result?: Rehearsal;
-  /** Set if the gate would let the update through although the result is inconclusive. */
+  /** Set if the deploy would let the update through although the rehearsal is inconclusive. */
   readonly isAccepted?: boolean;
 }
 
@@ -149,7 +149,10 @@ async function listTouchedStacks(
   );
 }
 
-/** Stacks that share a folder have each other's files, so only their resolved versions show which one a bump changes. */
+/**
+ * Records whether the image update changes the stack. Stacks that share a folder have each other's files, so only their
+ * resolved versions show that.
+ */
 async function compareVersions(
   { ctx, snapshot }: SectionInput,
   { commit, source }: Bump,
@@ -180,7 +183,9 @@ function describeBasis(
   return { version, basis: `${version} ${digestParts(...archives)}` };
 }
 
-/** The status holds up a merge only where the gate would hold the update. */
+/**
+ * Turns a rehearsal's result into a row of the report. It holds up the merge only if it would also hold up the deploy.
+ */
 function judgeResult({ state }: Dependencies, declared: LoadedStack, result: Rehearsal): Row {
   const { stack, outcome, code, neverHadData } = result;
   if (neverHadData) return { stack, outcome: 'without data', result };

@@ -40,7 +40,7 @@ export interface Section {
   readonly isProvisional?: boolean;
   /** Set if a later commit has replaced a part of the change that was never deployed. */
   readonly isSuperseded?: boolean;
-  /** Set if an error that may pass kept the section from being made. */
+  /** Set if the section could not be made because of an error that may be temporary. */
   readonly isIncomplete?: boolean;
   /** Keeps following a closed pull request, because closing it has not settled what the section describes. */
   readonly outlivesClosing?: boolean;

@@ -1,5 +1,5 @@
-// The holds that last until a commit changes their stack: that of a restore, and that of a moved stack's old name.
-// They protect data, so in doubt they stay.
+// Manages the holds that last until a commit changes their stack: the hold after a restore, and the hold on a moved
+// stack's old name. Such a hold is "bound" to the stack's declaration. It protects data, so in doubt it stays.
 
 import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
@@ -12,7 +12,7 @@ import { findLastChange } from '../source/last-change.ts';
 import { isRestoredHold } from './request-holds.ts';
 import { deleteRollback, readRollback } from './wanted-version.ts';
 
-/** Each commit of a search costs a load of the fleet. */
+/** Limits the search for the commit that a hold is bound to, because the fleet must be loaded for each commit. */
 const MAX_SEARCHED_COMMITS = 100;
 
 const readAcceptedCommit = ({ state, source }: Dependencies): string | null =>
@@ -41,7 +41,9 @@ export function bindRestoreHolds(deps: Dependencies, { fleet, revision }: FleetS
   }
 }
 
-/** Returns the hold that the commit ends once it is accepted, or null. One that cannot be deployed ends none. */
+/**
+ * Returns the hold that the commit ends once it is accepted, or null. A commit that cannot be deployed ends no hold.
+ */
 export async function findEndedHold(
   ctx: OperationContext,
   stack: string,
@@ -82,7 +84,10 @@ export async function endBoundHold(ctx: OperationContext, stack: string, snapsho
   deps.state.stack.heldCommits.delete(stack);
 }
 
-/** If no commit has the hold's source digest any more, as after a force push, the hold waits for the next change. */
+/**
+ * Finds the commit with the declaration that the hold is bound to. If none has it any more, as after a force push, the
+ * accepted commit takes its place, so the hold lasts until the stack's next change.
+ */
 async function findHeldCommit(ctx: OperationContext, stack: string, hold: Hold, accepted: string): Promise<string> {
   const { state, source } = ctx.deps;
   const readCommit = (id: string | undefined) =>

@@ -26,7 +26,7 @@ export function decide(facts: StackFacts, policy: Policy): Decision {
   if (facts.haltFault && !policy.retriesHaltedUpdates)
     return { kind: 'wait', outcome: { kind: 'failed', fault: facts.haltFault } };
   if (facts.isDrift) return decideHeal(facts, policy);
-  // The deploy has passed the remaining gates once, and waiting now would prolong its downtime.
+  // An interrupted deploy has passed the checks below once, and waiting now would prolong its services' downtime.
   if (facts.keepsServicesStopped) return { kind: 'deploy' };
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
     return { kind: 'wait', outcome: { kind: 'waiting', ...facts.unreadyDependency } };

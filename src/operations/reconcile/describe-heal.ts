@@ -66,7 +66,10 @@ export async function describeHeal(deps: Dependencies, heal: EvaluatedStack): Pr
   return oneLine(deps.redact(parts.join('; ')));
 }
 
-/** Finds the edited files that containers got from a `docker compose up` in the overlay, and get from git again. */
+/**
+ * Lists the files with uncommitted edits that the containers got from a `docker compose up` in the overlay. The heal
+ * has replaced them with the versions from git.
+ */
 async function listCheckoutEdits(
   deps: Dependencies,
   { stack: { files }, resolved }: EvaluatedStack,

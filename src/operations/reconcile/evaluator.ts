@@ -333,7 +333,7 @@ export class StackEvaluator {
     return this.#compareAgain({ ...evaluated, resolved, images: selection, index });
   }
 
-  /** What was decided for the deploy holds for all its later evaluations. */
+  /** Compares the stack again, and carries over what was decided for its deploy, such as an allowed loss of data. */
   async #compareAgain(evaluated: EvaluatedStack): Promise<EvaluatedStack> {
     const { stack, snapshot, resolved, images, index, rolledBackFrom, allowedLoss, excusableOneShots } = evaluated;
     return {

@@ -38,8 +38,9 @@ export const listAnonymousVolumes = (index: ObservedIndex, project: string): rea
 ];
 
 /**
- * Describes the data, such as `volume shop_data`. The node is contacted only if the stored state proves none. A network
- * share counts too, because the old copy writes to it until the new one runs.
+ * Describes the data that the stack has on its node, such as `volume shop_data`. The node is contacted only if the
+ * stored state does not settle that. A network share counts too, because the stack writes to it from its old node until
+ * it runs on the new one.
  */
 export async function listNodeData(state: State, locate: NodeLocator, applied: Applied): Promise<readonly string[]> {
   const { stack, desired, anonymousVolumes = [] } = applied;

@@ -1,4 +1,5 @@
-// Decides which deploys are remedies. A remedy does not wait for a backup or a rehearsal, but cancels it.
+// Decides which deploys are remedies: rollbacks, and the fixes of failing stacks. A remedy does not wait for a backup
+// or a rehearsal, but cancels it.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -9,7 +10,10 @@ import { isAttemptOf } from '../images/stack-images.ts';
 import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 
-/** Returns the deploy's row in the table of blockers. A revert undoes an unfinished deploy, and may run hooks. */
+/**
+ * Returns the kind of operation, which decides what other work blocks the deploy. A `revert` undoes an unfinished
+ * deploy. Unlike a heal, it may run hooks.
+ */
 export function getGuardedOperation(evaluated: EvaluatedStack): 'deploy' | 'heal' | 'revert' {
   const { attempt } = evaluated;
   const kind = getDeployKind(evaluated);
@@ -45,7 +49,10 @@ function isFailing(deps: Dependencies, evaluated: EvaluatedStack): boolean {
   );
 }
 
-/** A deploy that keeps failing would otherwise cancel every backup, just when the stack needs one most. */
+/**
+ * Whether the deploy only repeats a failed one, without anyone having asked for that. Such a deploy cancels no backup,
+ * or one that keeps failing would cancel them all, just when the stack needs one most.
+ */
 export const isAutomaticRetry = ({ state }: Dependencies, evaluated: EvaluatedStack): boolean =>
   Boolean(evaluated.attempt?.lastFault) &&
   evaluated.attempt?.revision === evaluated.snapshot.revision.commit &&

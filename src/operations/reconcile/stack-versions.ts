@@ -50,14 +50,19 @@ export class StackVersions {
     this.#getNodeDependencies = getNodeDependencies;
   }
 
-  /** Reads an earlier commit, for which the context's own reader would drop the snapshot that it is working with. */
+  /**
+   * Reads an earlier commit with a separate reader, so that the main one keeps the snapshot that it is working with.
+   */
   readFleet(commit: string): Promise<FleetSnapshot> {
     this.#reader ??= new FleetReader(isolate(this.#deps));
     this.#reader.submoduleWaitMs = this.#mainReader.submoduleWaitMs;
     return this.#reader.read(commit);
   }
 
-  /** Returns null if the stack cannot be resolved at that commit, which must be fit to deploy. */
+  /**
+   * Returns null if the stack cannot be resolved at that commit. Pass only a commit that may be deployed, because the
+   * remote files that it names are fetched.
+   */
   async read(stack: string, commit: string): Promise<StackVersion | null> {
     const snapshot = await this.readFleet(commit).catch(ignoreFault);
     const version = snapshot && (await this.#resolve(stack, snapshot, true).catch(ignoreFault));
@@ -65,8 +70,9 @@ export class StackVersions {
   }
 
   /**
-   * The history also has commits that nobody signed or meant to run, and the address of a remote file could send a secret
-   * away. Unless both commits are trusted, a stack with such a file therefore changes whenever its inputs do.
+   * Compares a stack at two commits. The history also has commits that nobody signed or meant to run, and the address
+   * of a remote file could send a secret away. Unless both commits are trusted, a stack with such a file is therefore
+   * not resolved, and counts as changed whenever its inputs have.
    */
   async compare(stack: string, before: string, after: string, { areTrusted = false } = {}): Promise<Comparison> {
     if (before === after) return 'same';
@@ -88,7 +94,7 @@ export class StackVersions {
       const current = await this.#resolve(stack, newer, areTrusted);
       const old = await this.#resolve(stack, older, areTrusted);
       if (current === null || old === null) return 'changed';
-      // An error may end without a commit, as that of a missing secret does, so it is not remembered.
+      // An error can go away without a commit, as when a missing secret is set, so this result is not cached.
       if (typeof current === 'string') return current === old ? 'same' : 'broken';
       if (typeof old === 'string') return 'changed';
       result = old.digest === current.digest ? 'same' : 'changed';
@@ -99,7 +105,10 @@ export class StackVersions {
     return result;
   }
 
-  /** Returns the version, why there is none, or null if it needs trust. Throws the faults that say nothing about the commit. */
+  /**
+   * Returns the stack's version, or a string that says why it has none, or null if an untrusted commit may fetch a
+   * remote file. Throws the faults that say nothing about the commit, such as an outage.
+   */
   async #resolve(name: string, snapshot: FleetSnapshot, isTrusted: boolean): Promise<StackVersion | string | null> {
     const stack = snapshot.fleet.stacks.get(name);
     if (!stack) return 'not declared';
@@ -143,7 +152,10 @@ function isUnread({ fleet }: FleetSnapshot, name: string): boolean {
   return listWithProviders(fleet, name).some((stack) => fleet.broken.get(stack)?.some(isReadFailure));
 }
 
-/** Asking a secret store again could change a cached value, and so cause a deploy. */
+/**
+ * Returns dependencies that write to a scratch copy of the state and never refresh a secret. Asking a secret store
+ * again could change a cached value, and so cause a deploy.
+ */
 function isolate(deps: Dependencies): Dependencies {
   const scratch = { ...deps, ...deps.state.openScratchCopy() };
   const stores = deps.providers?.store;

@@ -69,7 +69,7 @@ async function checkMovedFolder(
   const restored = Object.entries(state.stack.generations.get(name)?.folders ?? {})
     .filter(([path]) => isStrictlyWithin(`${directory}/${path}`, from))
     .map(([, path]) => `${directory}/${path}`);
-  // Once the old containers are gone, only the record tells which data was copied.
+  // Once the old containers are gone, only the stored record tells which data the operator has copied to its new place.
   const confirmed = ((attempt && state.stack.storage.get(name)?.copies?.originals) || []).filter(
     (original) => !leftBehind.some(({ location }) => isSameLocation(location, original)),
   );

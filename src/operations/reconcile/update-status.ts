@@ -93,7 +93,7 @@ export function updateStackStatus(
   };
 }
 
-/** By the time of a stack's removal, its declaration is gone. */
+/** Stores the stack's deploy windows for its later removal, by which time its declaration is gone. */
 function storeWindows({ state }: Dependencies, { name, snapshot }: EvaluatedStack): void {
   const windows = omitFleetFreezes(snapshot.fleet.stacks.get(name)?.windows ?? []);
   if (JSON.stringify(windows) !== JSON.stringify(state.stack.windows.get(name) ?? []))

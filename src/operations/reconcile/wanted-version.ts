@@ -39,7 +39,8 @@ export async function findWantedVersion(
   if (rollback.isHeld || (declared && isRejectedBy(rollback, declared))) return rolledBack;
   if (declared && !isSameState(rollback, declared)) return fromGit;
   const comparison = await versions.compare(stack, rollback.revision, commit, { areTrusted: true });
-  // The state is the rejected one, and the stored digest of the hooks may cover files that they do not read.
+  // The services equal the rejected ones, and only the digest of the hooks differs. That digest may cover files that
+  // the hooks do not read, so the comparison of the commits decides.
   if (declared) return comparison === 'changed' ? fromGit : rolledBack;
   // A commit that cannot be deployed must not leave a rollback half done.
   const isUnfinished = deps.store.attempt(stack)?.operation === 'rollback';

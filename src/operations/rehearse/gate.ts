@@ -39,7 +39,8 @@ export const createRehearseAction =
       }
       return renewed.has(name);
     };
-    // A folder that its service empties when it stops is empty in every archive.
+    // An archive from this deploy counts as current even with an empty folder, which a service may empty whenever it
+    // stops.
     const isFresh = (name: string, { madeAtMs }: Manifest): boolean =>
       renewed.has(name) || madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity);
     // The backup after a failed replay takes the server's files, so it helps however new the archive is.
@@ -54,7 +55,7 @@ export const createRehearseAction =
     const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
     const key = members && computeRehearsalKey(update, members, await ctx.observer.observe('known'));
     const earlier = listRehearsals(ctx.deps, stack).find((stored) => key !== null && stored.key === key)?.result;
-    // A stack may have gained data that no backup covers since it passed.
+    // Reuse a pass only if the stack has not since gained data that no backup covers.
     const holds = async (): Promise<boolean> =>
       problems.length === 0 && (await compareData(ctx, members!.at(-1)!, signal, update)).missing.length === 0;
     if (earlier && (earlier.outcome === 'passed' ? await holds() : reusesFailure)) {
@@ -71,7 +72,7 @@ export const createRehearseAction =
         ),
       );
     let result = await run();
-    // Each retry of a deploy would otherwise stop the services again.
+    // Replace only an archive from before this deploy, or each retry would stop the services for another backup.
     const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;
     const isOld = members && !renewed.has(stack) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
     if (problems.length === 0 && blamesArchive(result)) {
@@ -120,7 +121,7 @@ async function lacksUsableArchive(
   return missing.some(({ isCurable }) => isCurable) || (live === 'filled' && !holdsData(manifest));
 }
 
-/** Whether the archive is damaged, or of a version that can no longer be started or brought up to date. */
+/** Whether a new archive might help: this one is damaged, or of a version that can no longer be started or updated. */
 const blamesArchive = ({ outcome, step, code }: Rehearsal): boolean =>
   outcome === 'inconclusive' &&
   (step === 'restore' || step === 'catch-up') &&

@@ -1,4 +1,4 @@
-// Compares the data that a live stack has with what its archive gives a copy.
+// Finds the data that a live stack has, and that a rehearsal's copy would lack because it is not in the archive.
 import { join } from 'node:path';
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
 import { hasData, toDataKey } from '../../core/archive/lost-data.ts';
@@ -25,7 +25,7 @@ import { ignoreUnresolved } from '../restore/drill/neighbours.ts';
 export interface MissingData {
   /** The name of the volume, or the path. */
   readonly source: string;
-  /** It ends with what would help. */
+  /** Says what is missing, and ends with what to do about it. */
   readonly description: string;
   /** Whether a new backup would have it. */
   readonly isCurable: boolean;
@@ -35,7 +35,7 @@ export interface DataComparison {
   readonly missing: readonly MissingData[];
   /** Describes each place that was empty at the backup, and has content now. */
   readonly filledSince: readonly string[];
-  /** The storage that a backup would read now. It is only looked at if the archive is empty. */
+  /** Whether the live storage that a backup would read has content. It is only inspected if the archive is empty. */
   readonly live: 'none' | 'empty' | 'filled';
 }
 
@@ -49,7 +49,8 @@ export async function compareData(
   const ctx = parent.forStack(stack);
   const next = await planNextBackup(ctx, stack, { purpose: 'safety' }, signal).catch(ignoreUnresolved);
   const help = `run \`windlass backup ${stack}\``;
-  // The deployed version may no longer resolve, and its fix must still be tried. Only the archive can tell then.
+  // The deployed version may no longer resolve, and its fix must still be rehearsed. Then only the archive's own record
+  // can tell what it lacks.
   const recorded = (next && manifest.mounts ? [] : describeUncoveredData(manifest)).map((detail) => ({
     source: '',
     description: `${detail}: see \`windlass backups coverage ${stack}\`, and ${help}`,
@@ -67,14 +68,14 @@ export async function compareData(
     const { source, location, verdict, mounts } = data;
     if (!verdict || verdict.status === 'excluded' || matchesAnyGlob(optOuts, location)) continue;
     const isCurable = verdict.status === 'captured';
-    // What a service only reads counts if the stack asks for its backup.
+    // A read-only mount counts as data only if it is a host path that the stack's settings ask to back up.
     const isData = mounts.some(({ isWritable }) => isWritable) || data.capture?.identity.kind === 'host';
     if (isData && wasEmpty(manifest, data) && (await mayHoldData(source, manifest.runtime !== 'swarm')))
       filledSince.push(
         `${formatSourceGlob(location)} was empty at the last backup of ${stack}: ${help}, or add it to \`backup.volumes.exclude\``,
       );
     if (!isData || isArchived(manifest, data)) continue;
-    // The path of a Swarm service may be on any host.
+    // A Swarm service's path may be on any host and cannot be checked, so it is assumed to hold data.
     if (manifest.runtime !== 'swarm' && !(await mayHoldData(source))) continue;
     const description = isCurable
       ? `the archive of ${stack} lacks ${formatSourceGlob(location)}: ${help}`
@@ -102,13 +103,16 @@ function isArchived({ mounts, payloads }: Manifest, { source, capture, verdict }
   return payloads.some((payload) => toDataKey(payload) === toDataKey(capture.identity));
 }
 
-/** A payload says nothing about what a dump replaces, or what its globs left out. */
+/**
+ * Whether the location was empty at the backup. An empty payload does not prove that if a dump replaced the files, or
+ * if globs excluded some.
+ */
 function wasEmpty({ payloads }: Manifest, { capture }: DataLocation): boolean {
   const payload = capture && payloads.find((one) => toDataKey(one) === toDataKey(capture.identity));
   return payload !== undefined && !hasData(payload) && payload.file === undefined && !payload.exclude?.length;
 }
 
-/** What cannot be read may hold data. */
+/** Whether the volume or path has content. One that cannot be read counts as filled. */
 async function isFilled(deps: Dependencies, source: string, isMounted: boolean, signal: AbortSignal): Promise<boolean> {
   const look = async (): Promise<boolean> => {
     if (source.startsWith('/')) {
@@ -143,7 +147,7 @@ async function listForeignData(
   });
 }
 
-/** A stack that has lost its data must not pass for one that has none. */
+/** Whether no archive of the stack has data. This tells a stack that never had data from one that has lost it. */
 export async function hasOnlyEmptyArchives(deps: Dependencies, stack: string): Promise<boolean> {
   const { archives } = requireArchiveTools(deps);
   for (const entry of await archives.store.list()) {

@@ -20,7 +20,10 @@ export interface RehearsalSubject {
   readonly source?: Pick<Source, 'blob'>;
   /** Set if the archive was taken for this update, so that it shows what data the stack has. */
   readonly hasNewArchive?: boolean;
-  /** Set by the gate. Tells whether an archive was taken during this deploy, so that another would have no more. */
+  /**
+   * Set by a deploy. Tells whether an archive was taken during that deploy, so that a newer one would hold no more
+   * data.
+   */
   readonly isFresh?: (stack: string, manifest: Manifest) => boolean;
   /** It is stored with the result. */
   readonly basis?: string;
@@ -29,7 +32,7 @@ export interface RehearsalSubject {
 export const hasPendingChange = ({ applied, diff }: EvaluatedStack): boolean =>
   applied !== null && diff.situation !== 'same' && diff.situation !== 'drift';
 
-/** Tells which services the rehearsal is about. The diff cannot, because it has repairs too. */
+/** Finds the services that the update changes. The diff cannot tell that, because it also lists repairs of drift. */
 export async function describePurpose(
   update: EvaluatedStack,
   manifest: Manifest,

@@ -1,4 +1,4 @@
-// Tells a plan which services the backups before an update stop.
+// Works out which services the backups before an update would stop, so that a plan can show them.
 
 import { getQuiesceSettings } from '../../core/spec/kinds/backup.ts';
 import { dumpsInHooks, resolveBackupSettings } from '../archive/backup-settings.ts';
@@ -37,7 +37,10 @@ export async function previewHooksWithStops(
   return hooks.map((hook) => (hook === before && stops.length > 0 ? withStops : hook));
 }
 
-/** It reads only the deployed stack, and assumes that each dump succeeds. The backup itself reports why it cannot be planned. */
+/**
+ * Predicts the stops from the deployed stack, assuming that each dump succeeds. If the backup cannot be planned, the
+ * lists are empty, and the backup itself reports why.
+ */
 export async function listStoppedByBackup(
   ctx: OperationContext,
   name: string,

@@ -1,4 +1,4 @@
-// Compares the tables of a copy's databases before and after its update.
+// Compares the database tables of a rehearsal's copy before and after the update.
 import type { Database } from '../../core/databases/recipe.ts';
 import { judgeUpdate, type TableRows } from '../../core/databases/tables.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
@@ -27,7 +27,10 @@ export class TableWatch {
     }
   }
 
-  /** Throws ROWS_DIFFER if a database has come up without its data. An upgrade has compared the rows of its new files. */
+  /**
+   * Throws ROWS_DIFFER if a database has come up without its data. After an upgrade, the new files count as the same
+   * data, because the upgrade has compared their rows.
+   */
   async compare(ctx: OperationContext, desired: Desired, isUpgrade: boolean, signal: AbortSignal): Promise<void> {
     for (const [database, before] of this.#before) {
       const server = await findServer(ctx, desired, database, signal);
@@ -46,7 +49,10 @@ export class TableWatch {
     }
   }
 
-  /** Leaves a file in the copy's data directory. Returns whether it was there already, or null if that cannot be told. */
+  /**
+   * Leaves a marker file in the copy's data directory, which shows later whether the server still runs on the same
+   * files. Returns whether the marker was there already, or null if that cannot be told.
+   */
   #mark(server: DatabaseServer): Promise<boolean | null> {
     return server.writeSettings([{ path: '.windlass-rehearsal', base64: '' }]).then((isNew) => !isNew, ignoreFault);
   }

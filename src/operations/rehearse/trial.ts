@@ -72,11 +72,14 @@ export class Trial {
   #gaps: readonly string[] = [];
   /** The host access that the update adds, and that the copy therefore lacks for the first time. */
   #newAccess: readonly string[] = [];
-  /** What the live stack has around it and the copy has not. */
+  /** Describes what the sandbox has taken from the copy that the live stack has, such as access to the host. */
   #taken: readonly string[] = [];
   /** The data that should be backed up and is not in the copy. */
   readonly #missing: string[] = [];
-  /** The left-out services that depend on an updated one. Without them the update can fail, but not pass. */
+  /**
+   * The services that depend on an updated one and were left out of the copy. Without them, the rehearsal can fail, but
+   * not pass.
+   */
   readonly #clients: string[] = [];
   #data: 'present' | 'absent' | 'never' = 'present';
   /** Why the version before the update does not come up in the copy. */
@@ -176,7 +179,8 @@ export class Trial {
     this.#update = await updateCopy(isolated, evaluated, id, this.#options);
     for (const hook of this.#update.hooks) this.#run.addHook(hook);
     this.#step = this.#update.failure?.step ?? 'tables';
-    // The result has a failed hook's own output, but the reason may be in the log of the service that it called.
+    // A failed hook's own output is in the result, but the reason may be in the log of the service that the hook
+    // called.
     const fail = async (error: unknown): Promise<never> => {
       const log = error instanceof Fault && error.code === 'HOOK_FAILED' && (await readFailureLog(isolated, evaluated));
       if (log) this.#run.keepLog(log);
@@ -221,7 +225,8 @@ export class Trial {
       const { missing, filledSince, live } = await compareData(ctx, member, signal, isOwn ? planned : undefined);
       for (const { source, description } of missing)
         if (!copied.some((other) => lends(other, source))) this.#missing.push(description);
-      // Before it deploys, a gate takes a new backup and rehearses again.
+      // With a current archive, or a deploy that will take one and rehearse again, newly filled data is only noted as a
+      // gap.
       if (this.#subject.isFresh?.(member.stack, member.manifest) ?? hasGate)
         this.#gaps = [...this.#gaps, ...filledSince];
       else if (hasData) this.#missing.push(...filledSince);
@@ -270,7 +275,7 @@ export class Trial {
         return failure?.fault ?? null;
       },
     });
-    // If both the archived and the live version work, the fault lies in the way between them.
+    // If both the archived and the live version work, the copy has failed in getting from one to the other.
     if (started.fault && !this.#earlierFault && health.state !== 'failed') throw started.fault;
     if (started.fault) acceptBrokenCopy(contexts.isolated, started.evaluated, started.fault);
     this.#earlierFault = started.fault;

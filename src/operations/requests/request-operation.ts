@@ -166,7 +166,7 @@ export async function executeRequestOperation(
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   const outcome = await runOperation(ctx, id, work, options);
-  // This comes last, so that no stack of a recovery waits for the archive of another.
+  // Safety archives are completed last, so that no stack of a recovery waits for that of another.
   const targets = listRestoreTargets(work);
   const incomplete = await completeSafetyArchives(ctx, (stack) => targets.includes(stack), options);
   const warnings = incomplete.map(

@@ -37,7 +37,8 @@ export async function encloseModel(
       summary: `the stack cannot be isolated: ${replaceScratch(obstacle, scratch, treeDir)}`,
       help: 'move those files into the repository',
     });
-  // Any user of an image must be able to write there. On Swarm, setting the mode would need a shell in the image.
+  // Let any user write to the copy's empty volumes. Not on Swarm, where setting the mode would need a shell in the
+  // image.
   const opened = (stack.runtime === 'swarm' ? [] : emptyVolumes)
     .filter((key) => !owners.some(({ volume }) => volume === key))
     .map((volume) => ({ volume, mode: '0777', uid: 0, gid: 0 }));

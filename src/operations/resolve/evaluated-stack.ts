@@ -50,7 +50,7 @@ export interface EvaluatedStack {
     readonly revision: string;
     readonly reason: string;
     readonly isManual?: boolean;
-    /** The windows that git declares now, which a new image obeys. */
+    /** The deploy windows that git declares now. An image update of the rolled-back stack obeys these. */
     readonly windows?: LoadedStack['windows'];
   } | null;
 }

@@ -1,4 +1,5 @@
-// Decides what a sandboxed copy gets for the paths of the host that are not in its archive, and copies the files.
+// Plans the stand-ins that the sandboxed copy of a stack gets for mounted host paths that are not in its archive: an
+// empty folder for a folder, and a copy for a permitted file. It also copies those files.
 import { once } from 'node:events';
 import { dirname, extname, join, resolve } from 'node:path';
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
@@ -17,13 +18,13 @@ import { getStacksDir } from '../stack-paths.ts';
 import type { Resolution } from './resolution.ts';
 
 const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
-/** A share that hangs must not hold up a copy that does not use it. */
+/** A network share that hangs must not hold up the sandboxed stack, which does not use the share. */
 const INSPECT_TIMEOUT_MS = 5_000;
 
 export const getStandInDir = (stateDir: string, copy: string): string =>
   join(getStacksDir(stateDir), copy, 'host-files');
 
-/** The copy's own paths lie below `ownFolder`. */
+/** Paths below `ownFolder` belong to the sandboxed stack itself, and need no stand-in. */
 export async function planStandIns(
   resolution: Resolution,
   project: ComposeProject,
@@ -42,10 +43,10 @@ export async function planStandIns(
       host.inspect(path).catch(ignoreFault),
       once(AbortSignal.timeout(INSPECT_TIMEOUT_MS), 'abort').then(() => null),
     ]);
-    // The engine may see a path that this process does not.
+    // The engine may see a path that this process does not. Its name must then tell whether it is a folder.
     const isFolder = info ? info.kind === 'directory' : extname(path) === '' && !isWithin(path, '/etc');
     if (isFolder && !isTimeZone) folders.push(path);
-    // A task of a Swarm may run on another host than the one that would have the copy.
+    // Swarm gets no copied files, because a task may run on another host than the one that has them.
     if (info?.kind !== 'file' || stack.runtime === 'swarm') continue;
     const isReadOnly = uses.every(({ isWritable }) => !isWritable);
     if (!isTimeZone && !(isReadOnly && (await isPermitted(resolution, host, path, info.realPath)))) continue;
@@ -57,7 +58,10 @@ export async function planStandIns(
   return { folders, files, copiedFiles };
 }
 
-/** Only windlass.yaml permits a file. Links are resolved first, because a container may have made one. */
+/**
+ * Whether the host file may be copied, which only windlass.yaml can permit. Links are resolved first, because a
+ * container may have made one.
+ */
 async function isPermitted(
   { deps, variant }: Resolution,
   host: HostPaths,
@@ -91,10 +95,11 @@ export async function listMissingStandIns({ files }: Dependencies, { sandbox }: 
 export async function writeStandIns(deps: Dependencies, desired: Desired, signal: AbortSignal): Promise<void> {
   const locate = (path: string) => ({ kind: 'file', path, within: dirname(path) }) as const;
   for (const [copy, source] of await listMissingStandIns(deps, desired)) {
-    // The original may have been protected by the folders above it.
+    // Close the stack's folder to other users, because the original file may have been protected by the folders above
+    // it.
     await deps.plaintextFiles.protect(join(getStacksDir(deps.settings.stateDir), desired.stack));
     await deps.files.ensureFolder(dirname(copy));
-    // Without root, the copy gets another owner.
+    // Without root, the copied file gets another owner and fails verification, which does no harm here.
     await deps.payloads?.copyData(locate(source), locate(copy), signal).catch(ignoreCodes('PAYLOAD_UNVERIFIED'));
   }
 }

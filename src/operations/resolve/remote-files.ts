@@ -11,9 +11,11 @@ import type { Scratch } from './inputs/scratch.ts';
 import { ignoreFault } from './kept-secrets.ts';
 import type { Resolution } from './resolution.ts';
 
-/** Compose names the folder after the commit or the OCI digest. */
+/** Matches a folder in Compose's cache of remote files, which is named after the commit or the OCI digest. */
 const CACHE_FOLDER = /(?<="|^)\/[^"]*\/docker-compose\/[0-9a-f]{40,64}\b/g;
-/** This many outputs of the deployed declaration stay, and as many others. */
+/**
+ * How many outputs are kept for the deployed declaration. The same number is kept for all other declarations together.
+ */
 const MAX_KEPT = 8;
 
 interface Output {
@@ -45,7 +47,7 @@ export async function resolveWithRemoteFiles(
     const text = await engine.resolve({ ...input, onUnset: (name) => unset.push(name) });
     return { text, unset, root, composeVersion };
   };
-  // Only a run brings back the files of an emptied cache.
+  // If Compose's cache of remote files was emptied, Compose must run again to bring the files back.
   const cached = await Promise.all([...new Set(kept?.text.match(CACHE_FOLDER))].map((path) => files.exists(path)));
   const isCurrent = kept?.composeVersion === composeVersion && !cached.includes(false);
   const output = !kept ? await run() : isCurrent ? kept : ((await ignoreFault(run)) ?? kept);
@@ -64,7 +66,10 @@ export async function resolveWithRemoteFiles(
   return output.text.replaceAll(output.root, () => root);
 }
 
-/** A relative path in a remote file starts at Compose's copy of that file. */
+/**
+ * Warns about writable mounts in Compose's cache. They arise because a relative path in a remote file starts at
+ * Compose's cached copy of that file.
+ */
 export function warnAboutCacheMounts(resolution: Resolution, model: string): void {
   const summaries = listMountSources(parseProject(model))
     .filter(({ path, isWritable }) => isWritable && path.match(CACHE_FOLDER))

@@ -48,7 +48,10 @@ export class Resolution implements ResolveRequest {
   readonly fingerprints = new Map<string, string | null>();
   /** The host files that the stack uses, by absolute path. */
   readonly hostFiles = new Map<string, HostFile>();
-  /** Their content. A `.env` is often an `env_file` too, and all uses must see the same version. */
+  /**
+   * The contents of the host files that were read. A `.env` is often an `env_file` too, and all uses must see the same
+   * version.
+   */
   readonly hostContents = new Map<string, Uint8Array>();
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();

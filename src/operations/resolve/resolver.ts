@@ -180,7 +180,10 @@ export class Resolver {
     }
   }
 
-  /** A restore has to name the anonymous volumes that it creates. The same definition from git must not count as a change. */
+  /**
+   * Adds the digests that the services have as git declares them. A restore has to give names to the anonymous volumes
+   * that it creates, and git's unchanged definition must not count as a change because of that.
+   */
   async #addDeclaredDigests(request: ResolveRequest, { result, model }: Outcome): Promise<Outcome> {
     const { private: data, enclosed, isolated } = request.variant;
     if (!data?.anonymous?.length || enclosed || isolated) return { result, model };
@@ -191,7 +194,10 @@ export class Resolver {
     return { result: { ...result, desired }, model };
   }
 
-  /** An upgrade recreates no container, so an app's corrected template waits until its service is recreated anyway. */
+  /**
+   * Keeps a bundled app's former template for a stack that runs it. An upgrade of Windlass must recreate no container,
+   * so a corrected template waits until its service is recreated anyway.
+   */
   async #keepFormerTemplate(request: ResolveRequest, corrected: Outcome): Promise<Outcome> {
     for (const stack of listFormerStacks(request.stack)) {
       const deployed = this.#deps.store.applied(stack.name)?.desired;

@@ -40,7 +40,7 @@ export async function translateForSwarm(
 ): Promise<{ readonly desired: Desired; readonly swarm: SwarmModel }> {
   const { sources } = resolution;
   const project = parseProject(model.text);
-  // A `$` is doubled in the files too.
+  // Look positions up in the model that has `$` escaped as `$$`, as the Compose files do.
   const escaped = parseEscapedProject(model.text);
   const { files, contents, ...resolved } = await resolveSwarmFiles(resolution, {
     project,

@@ -1,4 +1,5 @@
-// Lets the replay of a drill, rehearsal or restore count as a proof of its dump, or as the failure of one.
+// Records whether a dump could be replayed in a drill, rehearsal or restore. Later backups use that result in place of
+// a trial replay of their own.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { recordFailedReplay, recordReplay } from '../../state/dump-proofs.ts';
@@ -25,7 +26,10 @@ export async function recordProof(
   if (image) recordReplay(state, { stack: manifest.stack, service }, { dump, schema: schemaDigest, image });
 }
 
-/** If a first boot has failed because of a dumped database, the next backup takes that server's files. */
+/**
+ * Records that a restored database failed to come up from its dump, so that the next backup archives that server's
+ * files instead.
+ */
 export function recordBootFailure(
   { state, clock, redact, isCopy }: Dependencies,
   { archive, manifest }: { readonly archive: string; readonly manifest: Manifest },
@@ -37,7 +41,8 @@ export function recordBootFailure(
   const dump = findDump(manifest, service);
   const isOfLastBackup = state.stack.lastBackups.get(stack)?.archive === archive;
   const isOpened = state.archive.activeDrills.list().some((copy) => copy.isOpened && copy.archives.includes(archive));
-  // Drills and rehearsals take the newest archive. That an older one fails says nothing about the next backup.
+  // Only the newest archive counts, which is the one that drills and rehearsals take. The failure of an older one says
+  // nothing about the next backup.
   if (!dump || !((isCopy && !isOpened) || isOfLastBackup)) return;
   const failure = { dump, reason: redact(error.message), atMs: clock.nowMs(), isOfLastBackup };
   recordFailedReplay(state, { stack, service }, failure);

@@ -1,4 +1,5 @@
-// Replays an archive's dumps into the servers of a first boot, and compares their rows with the archive's counts.
+// Replays an archive's dumps into the servers of the first boot, the temporary stack that runs on the restored data
+// before that goes live. It then compares their rows with the archive's counts.
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
@@ -20,7 +21,10 @@ import type { ReplayReport } from './replay-report.ts';
 
 const RESTART_TIMEOUT_MS = 2 * 60_000;
 
-/** A replay deletes what its server holds, and a request's overrides may have moved the data directory to live storage. */
+/**
+ * Throws unless the server's data directory is on the restore's own storage. A replay deletes what its server holds,
+ * and a request's overrides may have moved the data directory to live storage.
+ */
 export async function assertStagedDirectory(
   { deps }: OperationContext,
   plan: RestorePlan,
@@ -67,7 +71,7 @@ export async function replayDatabases(
     const unarchived = database.kind === 'postgres' ? withoutArchiveSettings(files) : null;
     if (await server.writeSettings(unarchived ?? files)) {
       const { containerId, deps } = server;
-      // Swarm replaces the task instead.
+      // Restart the server so that it reads the settings. On Swarm, a stop makes Swarm replace the task.
       await (boot.desired.swarm ? deps.engine.stop(containerId, signal) : deps.engine.restart(containerId, signal));
       server = await waitForServer(ctx, boot.desired, database, signal, boot.desired.swarm && containerId);
     }

@@ -1,5 +1,5 @@
-// Stores what the replay of a dump has failed at or gone past. The outcome of a request is published, so it gets only
-// the number, and the statements stay on the controller's host.
+// Stores the statements that failed or were skipped in the replay of a dump. The outcome of a request is published, so
+// it gets only their number, and the statements stay on the controller's host.
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import type { RestoreJournal } from './restore-journal.ts';
@@ -21,7 +21,7 @@ export function createReplayReport(journal: RestoreJournal): ReplayReport {
   return {
     onSkipped(service, statements) {
       const lines = statements.map((statement) => `skipped ${statement}`);
-      // An interrupted attempt may have left its output.
+      // Nothing was skipped, so clear the output that an interrupted attempt may have left.
       if (lines.length === 0) return journal.record.replayOutput && journal.save(addOutput(service, []));
       journal.report(`database ${service}`, describeSkipped(lines.length, 'ID'), addOutput(service, lines));
     },

@@ -231,7 +231,8 @@ function prepare(journal: RestoreJournal): void {
     untilMs: 0,
     service: '',
   });
-  // The record of an isolated copy keeps its archive. An archive has only one pin, and can have several copies at a time.
+  // An isolated copy does not pin its archive against pruning, since its own record keeps the archive. An archive has
+  // only one pin, but can have several copies at a time.
   if (!plan.made.enclosed)
     state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
   putSyntheticCommit(state, plan.made);

@@ -56,7 +56,8 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   if (applied === null) return true;
   // A restore may be switching back to this location.
   if (findUnfinishedRestore({ state }, retained.stack)) return true;
-  // No archive holds the last writes yet. A later restore may have moved them, so all of the stack's data stays.
+  // The safety archive lacks the last writes so far. A later restore may have moved them, so all of the stack's data
+  // stays.
   if (listDueSafetyArchives({ state }).some(({ plan }) => plan.target === retained.stack)) return true;
   if (isWithin(retained.name, getRetainedDir(settings.stateDir, retained.stack))) return false;
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;
@@ -76,7 +77,10 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   return !GENERATION_FOLDER.test(`${path}/`) && generation.folders[path] === undefined;
 }
 
-/** Removes a folder in the stacks' directory. If only `archives.helperImage` is usable, it removes other users' files. */
+/**
+ * Removes a folder in the stacks' directory. If that fails, as with other users' files, a helper container tries it,
+ * which may need `archives.helperImage`.
+ */
 export async function removeDataFolder(
   { files, payloads, settings }: Dependencies,
   path: string,

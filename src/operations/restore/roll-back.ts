@@ -40,7 +40,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
     if (plan.live !== null && !journal.record.switch?.undo)
       await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);
-    // A new stack is about to be removed, so its actions cannot wait for the end of the rollback.
+    // A stack that this restore created is about to be removed, so its `always` actions must run now.
     if (plan.live === null && !journal.record.switch?.undo) remarks.push(...(await endHooks()));
     await undoSwitch(journal, signal);
     unpinOverlayPaths(journal.ctx.deps, plan);

@@ -55,7 +55,8 @@ export async function selectVaultValues(
     const { key } = archived;
     const value = current.except.includes(key) ? null : await findCurrentValue(deps, manifest, archived, current.owner);
     if (value === null) selected.push(archived);
-    // A shared value needs no write, but the stack's own must follow it to another node.
+    // A secret in a shared scope is already where the target finds it. One in the stack's own scope must be copied,
+    // because the stack may be recovered on another node.
     else if (value === (await deps.vault?.find(key, [`stack/${current.owner}`])))
       selected.push({ scope: `stack/${manifest.stack}`, key, value });
   }
@@ -108,7 +109,7 @@ async function listChangedHostFiles(deps: Dependencies, { files }: Manifest, sig
     );
     const { bytes } = await openContent(deps, path, ciphertext);
     if (bytes.equals(current)) continue;
-    // In any other file, what looks like a name may be a part of the secret.
+    // Name variables only in env files. In any other file, what looks like a name may be a part of the secret.
     const names = /\.env\b/.test(basename(path)) ? listChangedVariables(bytes, Buffer.from(current)) : [];
     changed.push(names.length > 0 ? `${formatNameList(names)} in ${location}` : location);
   }

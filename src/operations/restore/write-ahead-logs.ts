@@ -20,7 +20,10 @@ import type { RestoreJournal } from './restore-journal.ts';
 import { getFolderHost } from './swarm/folder-nodes.ts';
 import { findVolumeNode } from './swarm/restore-context.ts';
 
-/** Works on the staged data. A failure is reported, but does not keep the data from coming back. */
+/**
+ * Moves each server's log forward in the restored data, before that goes live. A failure is reported, but does not keep
+ * the data from coming back.
+ */
 export async function advanceRestoredLogs(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;
   if (continuesLog(journal)) return;
@@ -59,7 +62,10 @@ export async function advanceRestoredLogs(journal: RestoreJournal, signal: Abort
   }
 }
 
-/** A move that has stopped the server and archived its files continues the log where that server has left it. */
+/**
+ * Whether the log can continue as it is. That holds for a move that stopped the server and archived its files, since
+ * the old server has written nothing later.
+ */
 function continuesLog({ ctx, plan }: RestoreJournal): boolean {
   const { clones, intents } = ctx.deps.state.request;
   return clones.list().some(({ id, endedAtMs, archive, returnRestore }) => {
@@ -84,7 +90,10 @@ export function reportLog(journal: RestoreJournal, service: string, outcome: Log
   });
 }
 
-/** A container that a crash has left behind would keep the staged data from being removed. It is idempotent. */
+/**
+ * Removes the container that moves the log forward. If a crash left it behind, it would keep the restored data from
+ * being removed. It is idempotent.
+ */
 export async function removeLogTool(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   if (!record.logTool) return;
@@ -93,7 +102,10 @@ export async function removeLogTool(journal: RestoreJournal, signal: AbortSignal
   journal.save({ logTool: null });
 }
 
-/** The tools refuse the files of another major version, so any image of the service is worth a try. */
+/**
+ * Returns the first of the images that the engine has. Trying any image of the service is safe, because PostgreSQL's
+ * tools refuse the files of another major version.
+ */
 async function findImage(
   { engine }: Dependencies,
   names: readonly (string | null | undefined)[],

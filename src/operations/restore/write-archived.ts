@@ -23,7 +23,7 @@ export async function writeArchived(
   const { store } = requireArchiveTools(journal.ctx.deps).archives;
   const label = target.kind === 'volume' ? `volume ${target.name}` : `folder ${basename(target.path)}`;
   const partial = journal.plan.parts?.find(({ kind, name }) => kind === expected.kind && name === expected.name);
-  // restic reads only the part, whereas a tar is read to its end.
+  // If only a part of the data is restored, restic reads only that part, whereas a tar is read to its end.
   const plainBytes = partial && expected.format === 'restic' ? partial.sizeBytes : expected.plainBytes;
   const written = await journal.withProgress((report) => {
     const options: WritePayloadOptions = {
@@ -75,7 +75,8 @@ async function writeThroughOtherNode(
   await remove();
   await requireTreeWriter(payloads)(tree, volume, options);
   try {
-    // The tar is checked against a record, and two reads of the same data give the same bytes.
+    // `write` checks the tar against an expected digest, so read the volume once to compute it. The second read gives
+    // the same bytes.
     const read = () => payloads.read(volume, { signal, plain: true });
     const { stream, done } = read();
     for await (const _ of stream);

@@ -21,7 +21,7 @@ export function recordExternalNetworks({ state, store }: Dependencies, { name, i
   if (JSON.stringify(networks) !== JSON.stringify(recorded)) externalNetworks.put(name, networks);
 }
 
-/** Creates those that the stack's node lacks. It never changes an existing one. */
+/** Creates the recorded networks that the stack's node lacks. It never changes an existing one. */
 export async function recreateNetworks(
   parent: OperationContext,
   stack: string,

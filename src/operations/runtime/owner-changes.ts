@@ -16,12 +16,16 @@ export function findFormerOwner({ state, store }: Dependencies, { stack }: Desir
   if (recorded?.correction === 'begun') return recorded;
   if (recorded && isSameOwner(recorded, owner)) return null;
   const applied = store.applied(stack)?.desired.owners.find(({ volume }) => volume === owner.volume);
-  // Earlier releases ignored a changed owner. A stack that was deployed in spite of that works with the one it has.
+  // Earlier releases ignored a changed owner. If the stack was deployed with the declared owner in spite of that, it
+  // works with the volume's actual owner, so leave that alone.
   if (isSameOwner(applied, owner) && !recorded?.correction) return null;
   return recorded ?? applied ?? null;
 }
 
-/** `chown` sets the owner. Given a former user ID, it returns whether files inside still have that. */
+/**
+ * Sets the owner of the volume's root through `chown`, and records it. Given a former user ID, `chown` returns whether
+ * files inside still belong to that user.
+ */
 export async function setOwner(
   deps: Dependencies,
   desired: Desired,

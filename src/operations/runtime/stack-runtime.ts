@@ -59,7 +59,7 @@ export interface StackRuntime {
   observeHealth(stack: EvaluatedStack): Promise<ObservedIndex>;
   /**
    * Returns a function that assesses the successive evaluations of one stack while it settles. The `untouched` services
-   * failed before, and may need time to notice that the deploy has repaired another one.
+   * were failing before the deploy, and may need time to notice that it has repaired another one.
    */
   watchHealth(untouched: readonly string[]): (stack: EvaluatedStack) => Health;
   /** For a runtime whose updates outlast `apply`: resumes those that have stopped and may go on. Returns whether any did. */

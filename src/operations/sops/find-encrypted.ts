@@ -22,7 +22,7 @@ const MAX_LINK_HOPS = 40;
 /** A host folder may be a database or a media library, so the search in it is bounded. */
 const MAX_SEARCHED_ENTRIES = 1000;
 const MAX_SEARCHED_BYTES = 256 * 1024;
-/** PostgreSQL names its tables' files like this, and even an empty server has about a thousand. */
+/** Matches the files of PostgreSQL's tables, of which even an empty server has about a thousand. */
 const TABLE_FILE = /(?:^|\/)(?:base\/\d+|global)\/\d+(?:_[a-z]+)?(?:\.\d+)?$/;
 
 /** Reads that are made together cost a node one round trip. */

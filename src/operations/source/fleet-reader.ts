@@ -72,7 +72,7 @@ export class FleetReader {
       hasOverlay:
         (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) ||
         Boolean(source.variant?.(commit) || settings.lacksHost),
-      // Nobody could correct the files of an archive.
+      // Unread files are not reported for a commit that was built from an archive, because nobody could correct them.
       reportsUnreadFiles: !source.variant?.(commit),
       overlayNodes: [...(nodePorts ?? [])].flatMap(([node, ports]) => (ports.hostFiles.isOverlayOnNode ? node : [])),
       ...(settings.acceptsAnyNode

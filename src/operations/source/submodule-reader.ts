@@ -37,7 +37,10 @@ export class SubmoduleReader {
     this.#waitMs = waitMs;
   }
 
-  /** The commit with the submodules that were fetched so far. It is the same object until another is. */
+  /**
+   * The commit's files, with the submodules that were fetched so far. The object changes only when another one is
+   * fetched.
+   */
   get listing(): Listing {
     this.#listing ??= graftSubmodules(this.#own, this.#fetched);
     return this.#listing;
@@ -49,7 +52,7 @@ export class SubmoduleReader {
     return answer;
   }
 
-  /** False once a submodule that failed has arrived, or fails for another reason. */
+  /** Fetches the failed submodules again. Returns false if one has arrived by now, or fails for another reason. */
   async isCurrent(): Promise<boolean> {
     const checks = [...this.#answers].map(
       async ([path, answer]) =>

@@ -11,7 +11,7 @@ import type { Dependencies } from '../dependencies.ts';
 
 export interface DataPlace {
   readonly location: Location;
-  /** Those of the node that has the location. */
+  /** The dependencies of the node that has the location. */
   readonly deps: Dependencies;
 }
 
@@ -22,7 +22,10 @@ export interface CompareOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What cannot be read, or changes during the read, differs. */
+/**
+ * Data that cannot be read, or that changes during the read, counts as different. `too-large` means that the comparison
+ * did not end within `limitMs`.
+ */
 export async function compareFiles(
   from: DataPlace,
   to: DataPlace,

@@ -1,5 +1,6 @@
-// Finds the data that the operator has copied to where a commit mounts it. A plan only expects a copy to be complete. The
-// deploy confirms that once nothing writes to the original.
+// Recognises data that the operator has copied by hand to the new place where a commit mounts it, so that the change is
+// not refused as a loss of data. A plan only expects the copy to be complete. The deploy confirms that once nothing
+// writes to the original.
 
 import { indexObserved } from '../../core/diff/observed-index.ts';
 import { listStoppedServices } from '../../core/state/applied.ts';
@@ -17,13 +18,13 @@ import { compareFiles } from './compare-data.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
 import { createLocator } from './swarm-nodes.ts';
 
-/** A plan must not hold up the other stacks, so it leaves larger data to the deploy. */
+/** How long a plan may compare data. It must not hold up the other stacks, so it leaves larger data to the deploy. */
 const PLAN_LIMIT_MS = 5_000;
 
 export interface Confirmation {
   readonly signal?: AbortSignal;
   readonly note: (line: string) => void;
-  /** Stops services until the deploy replaces them, or fails. Without it, they must be stopped already. */
+  /** Stops services until the deploy replaces them or fails. If this is absent, the writers must be stopped already. */
   readonly stopServices?: (services: readonly string[]) => Promise<void>;
 }
 
@@ -41,7 +42,9 @@ interface Candidate {
   readonly to: DataPlace;
 }
 
-/** Without a `confirmation` it only reads. */
+/**
+ * Compares the data of each finding with its new location. Without a `confirmation`, as in a plan, it stops no service.
+ */
 export async function reviewCopies(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -51,7 +54,7 @@ export async function reviewCopies(
   const [copied, doubts, equal]: [DataFinding[], string[], Candidate[]] = [[], [], []];
   const unchecked: DataFinding[] = [];
   const candidates = await listCandidates(deps, evaluated, findings);
-  // Each is read twice, and the deploy needs some of its time for the containers.
+  // A deploy compares each copy twice, before and after the stop, and needs a third of its timeout for the containers.
   const limitMs =
     (confirmation ? (evaluated.stack.timeoutMs ?? deps.settings.timeoutMs) / 3 : PLAN_LIMIT_MS) / candidates.length;
   async function isCopy({ finding, from, to }: Candidate): Promise<boolean> {
@@ -136,7 +139,10 @@ async function listWriters(
   return [...services];
 }
 
-/** A migration may have changed the copy since. That is harmless as long as the old writers have stayed stopped. */
+/**
+ * Whether this deploy has already confirmed the copy. A migration may have changed the copy since, which is harmless as
+ * long as the old writers have stayed stopped.
+ */
 function wasConfirmed({ state, store }: Dependencies, stack: string, { use }: DataFinding): boolean {
   const { copies } = state.stack.storage.get(stack) ?? {};
   const attempt = store.attempt(stack);

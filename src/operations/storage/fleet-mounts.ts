@@ -8,7 +8,8 @@ export function listFleetMounts(deps: StoredState): readonly StackMounts[] {
   return listInventory(deps).flatMap((applied) => {
     if (isTemporaryStack(deps.state, applied)) return [];
     const { stack, desired } = applied;
-    // The record still calls a mount writable after a commit has made it read-only.
+    // The stored record still calls a mount writable after a commit has made it read-only, so the definition overrules
+    // it.
     const readOnly = listDefinedUses(desired).filter(({ isWritable }) => !isWritable);
     const uses = listKnownUses(desired, deps.state.stack.storage.get(stack)?.uses).map((use) => ({
       location: use.location,

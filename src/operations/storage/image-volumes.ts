@@ -41,7 +41,10 @@ export const readImageVolumes = async (
   service: string,
 ): Promise<readonly string[] | undefined> => (await readLayout(deps, getNewImage(evaluated, service)))?.volumes;
 
-/** `ending` are the uses of the containers that the deploy replaces, and `after` all uses that it leads to. */
+/**
+ * Lists the mounts in which a service's new image no longer keeps its data. `ending` are the mounts of the containers
+ * that the deploy replaces, and `after` are all mounts after the deploy.
+ */
 export async function findMovedUses(
   deps: Dependencies,
   evaluated: EvaluatedStack,

@@ -1,4 +1,4 @@
-// Judges what a new stack would miss of its predecessor's data, whether that has another name, node or runtime.
+// Finds the data that a new stack would leave behind when it replaces one with another name, node or runtime.
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
@@ -11,7 +11,7 @@ export interface Predecessor {
   readonly stack: string;
   readonly uses: readonly Use[];
   readonly isSwarm?: boolean;
-  /** Its node. Without one, nothing is looked into, so everything counts as data. */
+  /** The predecessor's node. Without it, no volume or folder is inspected, so all of them count as holding data. */
   readonly node?: { readonly deps: Dependencies; readonly index: ObservedIndex } | undefined;
 }
 
@@ -23,8 +23,8 @@ export function findMissedData(
 ): Promise<readonly DataFinding[]> {
   const mayExist = ({ location }: Use): boolean =>
     !node || isSwarm || !isVolume(location) || node.index.volumes.has(location.name);
-  // Even an empty volume counts, because the predecessor may write to it until it is pruned. The folder of a Swarm
-  // service without tasks may be on any node.
+  // Volumes are not inspected: even an empty one counts, because the predecessor may write to it until it is pruned.
+  // Nor is the folder of a Swarm service without tasks, which may be on any node.
   const locate: StorageCheck['locate'] = (location) =>
     !node || isVolume(location) || (isSwarm && !location.swarmNode)
       ? null

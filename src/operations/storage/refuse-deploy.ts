@@ -26,7 +26,7 @@ export interface DeployVerdict extends DeployReview {
 }
 
 interface CheckOptions {
-  /** Only the deploy itself passes it. */
+  /** Set only by the deploy itself, which must confirm that copied data equals its original. */
   readonly confirmation?: Confirmation;
   /** Selects the data that another operation brings along before the deploy. `onDataLeft` does not refuse that. */
   readonly listCarried?: (uses: readonly Use[]) => Promise<readonly Use[] | null>;
@@ -126,7 +126,7 @@ function refuseMovedFolder(
   const { name, applied, resolved } = evaluated;
   if (!applied || applied.desired.projectDir === resolved.desired.projectDir) return null;
   const tree = getTreeDir(settings.stateDir, name);
-  // `checkStrandedData` has judged the project folder, but relied on the copies that the plan expected.
+  // `checkStrandedData` has checked the project folder, but assumed that data copied by hand was complete.
   const isUnconfirmed = ({ location }: Use): boolean =>
     isDeploying &&
     isWithin(getHostPath(location) ?? '', applied.desired.projectDir) &&

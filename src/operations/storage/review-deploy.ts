@@ -141,7 +141,7 @@ function listRecordedUses(
   const record = state.stack.storage.get(name);
   if (record || !applied || applied.desired.swarm) return record?.uses ?? [];
   const containers = listProjectContainers(index, applied.project);
-  // An old record may mask a path that the same definition now shows.
+  // Prefer the current form of an unchanged service, because an old record may have masked a path that is now shown.
   const services = applied.desired.services.map(
     (old) => resolved.desired.services.find((now) => now.name === old.name && isSameDefinition(old, now)) ?? old,
   );

@@ -88,7 +88,10 @@ export async function beginStorageChange(
   announce(deps, name, added);
 }
 
-/** For a runtime that pulls an image only as it starts the container, which is too late for `beginStorageChange`. */
+/**
+ * Reports data that a new image no longer looks for. This is for a runtime that pulls an image only as it starts the
+ * container, which is too late for `beginStorageChange`.
+ */
 export async function reportMovedData(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -258,7 +261,7 @@ export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack): v
   );
 }
 
-/** Has the successor of a stack name the data that the stack left behind. It is idempotent. */
+/** Copies the warnings about the data that a stack left behind to its successor. It is idempotent. */
 export function handOverLeftBehind({ state }: Dependencies, stack: string, target: string): void {
   const { storage } = state.stack;
   const source = storage.get(stack);

@@ -21,7 +21,7 @@ export async function checkLosses(deps: Dependencies, evaluated: EvaluatedStack)
   const { losses = [] } = diff;
   if (losses.length === 0) return null;
   const more = losses.length > MAX_LOSSES_SHOWN ? ` and ${losses.length - MAX_LOSSES_SHOWN} more` : '';
-  // Whatever fails here must not hide the refusal.
+  // The edited files are only a hint, so a failure to find them must not hide the refusal.
   const edited = await findEditedInputs(deps, evaluated).catch(() => []);
   const cause = edited.length > 0 ? `; its checkout has uncommitted edits in ${edited.join(', ')}` : '';
   const cures = [

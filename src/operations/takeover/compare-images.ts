@@ -1,4 +1,5 @@
-// The images of a takeover: a pulled one is kept, and a built one must come out of the commit as it runs.
+// Keeps a takeover from changing the images that run. A pulled image is kept. A built image is replaced only if the
+// build of the commit equals it.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
@@ -69,7 +70,7 @@ export async function buildAndCompare(
     for (const { id } of builds) {
       const content = await engine.digestImageContent(id, signal);
       if (content === null) continue;
-      // The containerd store deletes an image when a build takes its last tag.
+      // Add a temporary tag, because the containerd store deletes an image when a build takes its last tag.
       await engine.tagImage(id, getTemporaryTag(id), signal);
       contents.set(id, content);
     }
@@ -92,7 +93,8 @@ export async function buildAndCompare(
     );
     throw error;
   }
-  // The last tag of a running image cannot be removed yet. The image equals the new build, so it goes like an old one.
+  // The temporary tag cannot be removed while it is the last one of a running image. Record the image as one that
+  // Windlass built, which it equals, so that the clean-up of old images removes it later.
   for (const id of contents.keys()) {
     const reference = getTemporaryTag(id);
     if (!(await engine.removeImage(reference, signal)))
@@ -100,7 +102,10 @@ export async function buildAndCompare(
   }
 }
 
-/** The project stays with its old tool: no prune may remove it, and that tool's next `up` must not find the new build. */
+/**
+ * Undoes a failed takeover, so that the project stays with its old tool: no prune may remove it, and that tool's next
+ * `up` must not find the new build.
+ */
 async function handBack(
   { engine, state }: Dependencies,
   { name, index, resolved: { desired } }: EvaluatedStack,
@@ -108,7 +113,7 @@ async function handBack(
 ): Promise<void> {
   if (listProjectContainers(index, desired.project).every(({ workingDir }) => workingDir !== desired.projectDir))
     state.stack.installing.delete(name);
-  // The deploy's own signal may have ended the build.
+  // Do not use the deploy's signal, whose abort may be what ended the build.
   const signal = AbortSignal.timeout(CLEANUP_TIMEOUT_MS);
   for (const { id, reference } of builds) {
     const tagged = findObservedImage(index, reference);

@@ -18,7 +18,7 @@ export async function listEditedInputs(
   const foreign = listProjectContainers(index, getProjectName(stack.name)).find(
     ({ workingDir }) => workingDir !== '' && !isWithin(workingDir, treeDir),
   );
-  // A Swarm service does not say where it was deployed from.
+  // A Swarm service does not say where it was deployed from, so the overlay is taken for its checkout.
   const root = foreign
     ? resolve(foreign.workingDir, relative(`/${getProjectPath(stack)}`, '/'))
     : deps.hostFiles.overlay;

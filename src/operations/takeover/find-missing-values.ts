@@ -35,7 +35,7 @@ export interface MissingValues {
   readonly secrets: ReadonlyMap<SecretRef, string>;
   /** By repository path, or by absolute path. */
   readonly envFiles: ReadonlyMap<string, MissingEnvFile>;
-  /** The variables without a value or a default, which the containers do not determine. */
+  /** The variables that have no value or default, and whose value cannot be read from the running containers. */
   readonly open: readonly string[];
   /** The tracked files that were edited in the old checkout. */
   readonly editedFiles: readonly string[];
@@ -111,7 +111,7 @@ export async function findMissingValues(
       envFiles.set(reference.path, { isRaw, values: new Map(values) });
     }
   }
-  // The values of a .env have been found above. No variable can replace those of a service's env file.
+  // Report only the edited env files of services. The values of an edited .env were recovered above as variables.
   const serviceFiles = [...serviceEnvFiles.values()].flat().map(({ reference }) => reference.path);
   const editedFiles = (await listEditedInputs(resolution, index)).filter((path) => serviceFiles.includes(path));
   return { variables, secrets, envFiles, open, editedFiles };

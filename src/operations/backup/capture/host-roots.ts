@@ -34,7 +34,8 @@ export async function findHostPathObstacle(
         help: 'mount a folder that holds only the data of the stack',
       };
   }
-  // A root above a real path has no links, and resolving every root would cost a call to the node for each.
+  // Try the roots as written first: one that contains a real path has no links, and resolving each costs a call to the
+  // node.
   if (hostRoots.some((root) => isWithin(realPath, root))) return null;
   for (const root of hostRoots) if (isWithin(realPath, await resolveRealPath(host, root))) return null;
   return {

@@ -80,7 +80,7 @@ export async function planCapture(
   const jobs = hasDumpJobs(settings)
     ? planDumpJobs(subject.stack, settings, model, listStorage(settings, first.locations))
     : null;
-  // An app's first boot rebuilds all of its excluded volumes instead.
+  // This applies only to the stack's own dump jobs. The restore of an app rebuilds all of its excluded volumes instead.
   const rebuilt = jobs && hasDumpJobs(subject.stack.backup) ? jobs.rebuilt : [];
   const { locations, volumes } =
     rebuilt.length === 0 ? first : await select(including(input, first.locations, rebuilt));
@@ -152,7 +152,7 @@ export interface NextBackupOptions {
   readonly purpose: 'backup' | 'safety';
   readonly isCold?: boolean;
   readonly skipped?: readonly string[] | undefined;
-  /** Takes the place of the settings in git. */
+  /** Backup settings to plan with in place of those in git. */
   readonly proposed?: BackupConfig;
 }
 
@@ -161,7 +161,7 @@ export interface NextBackup {
   readonly settings: BackupConfig;
   readonly payloads: Payloads | null;
   readonly subject: HookSubject;
-  /** Its ports reach the data, on whichever Swarm node that is. */
+  /** A context that can reach the stack's data, on whichever Swarm node that is. */
   readonly dataCtx: OperationContext;
 }
 

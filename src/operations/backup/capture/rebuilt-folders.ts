@@ -1,4 +1,5 @@
-// Archives the folders that a replay fills as empty ones. A restore then stages and replaces them like any other data.
+// Archives the folders that a restore fills from a database dump as empty folders. The restore then prepares and
+// replaces them like any other data.
 import { join, relative } from 'node:path';
 import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
 import { isWithin } from '../../../core/paths.ts';
@@ -7,7 +8,7 @@ import { type BackupSource, type DataLocation, escapeTarGlob } from './data-loca
 export interface RebuiltFolder {
   /** The `source` of a captured location. */
   readonly source: string;
-  /** The path below it, or '' for all of it. */
+  /** The folder's path below `source`, or '' for `source` itself. */
   readonly inside: string;
   /** The services that keep writing to it. */
   readonly servers: readonly string[];
@@ -15,7 +16,9 @@ export interface RebuiltFolder {
   readonly sizeBytes: number;
 }
 
-/** A mount inside another one is a part of the outer payload. */
+/**
+ * Whether the backup of `data` includes `source`. A mount inside another mount is archived as a part of the outer one.
+ */
 const holdsSource = (data: DataLocation, source: string): boolean =>
   data.capture !== undefined && isWithin(source, data.source);
 
@@ -46,7 +49,10 @@ export const withRebuiltFolders = (
     };
   });
 
-/** Adds the contents of the rebuilt folders. The archive does not record them as excluded, or a restore would keep them. */
+/**
+ * Lists the paths that the backup does not read: the excluded ones, and the contents of the rebuilt folders. The
+ * archive does not record those contents as excluded, because a restore would then keep the live files there.
+ */
 export const listUnreadPaths = ({ exclude, identity }: BackupSource): readonly string[] => [
   ...exclude,
   ...(identity.rebuilt?.paths ?? []).map((path) => join(escapeTarGlob(path), '*')),

@@ -11,7 +11,7 @@ import { removeNodeVolume } from '../../runtime/swarm/data/cluster-volumes.ts';
 /** Throws if the volume has no known node. No call falls back to the manager, whose volume of that name is another one. */
 export type FindHolder = (volume: string) => OperationContext;
 
-/** The name under which a location's node is known. */
+/** Returns the volume name or path by which the node of a location is looked up. */
 export const getRouteName = (location: PayloadSource): string =>
   location.kind === 'volume' ? location.name : (location.mount ?? location.path);
 

@@ -1,4 +1,5 @@
-// The deploy step that keeps a database server from the files of another major version. All images exist by now.
+// The deploy step that keeps a database server from starting on the files of another major version. It runs after all
+// images have been pulled or built.
 import type { Step } from '../../../engine/step.ts';
 import {
   createHoldFault,

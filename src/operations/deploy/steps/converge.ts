@@ -41,7 +41,10 @@ function createStillDiffersFault(changes: readonly Change[]): Fault {
     : new Fault('STILL_DIFFERS', message);
 }
 
-/** Checks the storage, makes room and records the intent. Call it before any of `changes` is made. */
+/**
+ * Checks the storage, uninstalls the stacks that this one replaces, and records that containers are about to change.
+ * Call it before any of `changes` is made.
+ */
 export async function beginChanges(
   run: DeployRun,
   ctx: StepContext,
@@ -111,7 +114,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           hasBegun = true;
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (!(await applyChanges(run, ctx, { ...evaluated, diff: { ...evaluated.diff, changes } }))) {
-            // The changes behind the one-shot are all still to be made, so this round does not count.
+            // The changes that wait for the failed one-shot are all still to be made, so this round does not count.
             round--;
             continue;
           }

@@ -71,7 +71,10 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
 
 export function buildImages(run: DeployRun): Step<DeployTarget> {
   const cleared = new Set([...run.stacks.values()].flatMap(({ name, acceptsLoss }) => (acceptsLoss ? name : [])));
-  /** A takeover compares its builds until it has changed a container, also those that an interrupted run has left. */
+  /**
+   * Whether a takeover must compare its builds with the running images. It must until it has changed a container, even
+   * if an interrupted run has already made the builds.
+   */
   const needsComparison = (evaluated: EvaluatedStack): boolean =>
     !cleared.has(evaluated.name) &&
     !evaluated.attempt?.touched &&

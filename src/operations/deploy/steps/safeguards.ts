@@ -37,7 +37,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       const { rehearseUpdate } = run.ctx;
       if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
       const note = (line: string): void => ctx.note(line);
-      // The rehearsal changes nothing that must be finished, and may take an hour.
+      // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
+      // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
       await withRehearsalTurn(run, payload.stack, { signal: stop, note }, async (signal, turn) => {
         const result = await rehearseUpdate(evaluated, {
@@ -45,7 +46,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
           note,
           turn,
           timeoutMs: rehearsal?.timeoutMs ?? null,
-          // The controller would otherwise repeat it for every commit, but an operator who applies asks for that.
+          // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new
+          // try.
           reusesFailure: run.getNewest !== undefined,
         });
         const fault = judge(result);

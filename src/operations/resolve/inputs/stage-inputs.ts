@@ -72,7 +72,7 @@ interface ServicePart extends Scope {
   /** The name in `document`, which differs for a service that is extended. */
   readonly name: string;
   readonly fields: Fields;
-  /** The service that it extends was found. */
+  /** Whether the service that this part extends was found. */
   readonly hasParent: boolean;
   readonly place: (...path: Path) => Place;
 }

@@ -30,7 +30,7 @@ export async function addStandIns(
   const inMounts = new Set(found.unsetMounts.flatMap(({ variables }) => variables));
   const placeholders = new Placeholders(resolution.stack.name);
   standIns.set(resolution.stack, placeholders);
-  // A number also passes as a name, a tag and a size.
+  // A number is the default placeholder, because Compose also accepts it as a name, a tag or a size.
   const getShape = (name: string): Shape => (inMounts.has(name) ? 'path' : guessShape(name, 'number'));
   const values = names.map((name) => [name, placeholders.get(name, getShape(name), '')]);
   const completed = { ...declaration, environment: { ...Object.fromEntries(values), ...declaration.environment } };

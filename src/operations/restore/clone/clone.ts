@@ -93,7 +93,8 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
           await ensureArchive();
           await restoreTarget();
         }
-        // The source of a move stays stopped after its backup, so the target ends what `pre_backup` began.
+        // The source of a move stays stopped after its backup, so the target runs the `always` actions of
+        // `post_backup`.
         if (operation === 'move' && plan.archive === null && !completedPhases.has('post_move')) {
           const owner = { stack: target, operation: 'backup', request: id } as const;
           openPostPhase(ctx.deps, owner);

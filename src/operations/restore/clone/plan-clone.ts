@@ -270,7 +270,7 @@ async function findArrivalObstacle(
   // Variables may change the ports and names.
   if (vars) return null;
   const index = await ctx.forStack(target).observer.observe('known');
-  // The storage check judges the volumes.
+  // Only networks are checked here. Missing volumes are left to the storage check.
   const network = listMissingExternals(desired, index, []).find(({ kind }) => kind === 'network');
   if (network) return `on node ${node}, ${network.message}`;
   const { containers } = index.observed;

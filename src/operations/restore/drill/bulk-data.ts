@@ -30,7 +30,10 @@ function toDataSource({ settings }: Dependencies, stack: LoadedStack, payload: P
   return { kind, name, written: posix.relative(getProjectDir(settings.stateDir, stack), path) };
 }
 
-/** A snapshot of restic is only listed, but a tar has to be read. */
+/**
+ * Selects the files of each bulk folder that the copy gets. That needs only a listing of a restic snapshot, but a whole
+ * read of a tar.
+ */
 async function selectBulkData(
   deps: Dependencies,
   stack: LoadedStack,
@@ -64,8 +67,8 @@ async function selectBulkData(
 }
 
 /**
- * Adds to each member of a drill or rehearsal what its copy gets. `stacks` have the settings. With a `round`, the copies
- * also get that round's sample.
+ * Adds to each stack of a drill or rehearsal which of its bulk files the copy gets. `stacks` supply the backup
+ * settings. With a `round`, the copies also get that round's share of the rolling sample.
  */
 export async function withBulkData<Member extends { readonly stack: string; readonly manifest: Manifest }>(
   deps: Dependencies,
@@ -78,7 +81,8 @@ export async function withBulkData<Member extends { readonly stack: string; read
   for (const member of members) {
     const stack = stacks?.get(member.stack);
     const selecting = stack && selectBulkData(deps, stack, member.manifest.payloads, round, signal);
-    // A damaged archive of another stack must not end the run, and its restore reports the damage.
+    // The last member is the stack under test. A damaged archive of another one must not end the run here, and its
+    // restore reports the damage.
     const bulk = (await (member === members.at(-1) ? selecting : selecting?.catch(ignoreFault))) ?? [];
     const named = bulk.map((data) => ({ ...data, label: `${data.label} of stack ${member.stack}` }));
     completed.push({ ...member, bulk: member === members.at(-1) ? bulk : named });

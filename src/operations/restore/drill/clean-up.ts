@@ -107,7 +107,8 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
   // volumes of another project.
   const names = [...record.names].reverse();
-  // The records of the restores outlast the stacks' own state, which an interrupted cleanup may have cleared.
+  // Find the Swarm copies from the records of their restores, because an interrupted cleanup may have cleared their
+  // state.
   const plans = [...state.request.restores.entries(`${DRILL_RESTORE_PREFIX}${record.id}-`).values()].map(
     ({ plan }) => plan,
   );

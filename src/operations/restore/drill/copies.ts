@@ -46,7 +46,10 @@ export interface Member {
   readonly stack: string;
   readonly archive: string;
   readonly manifest: Manifest;
-  /** Set if no plug needs it, so that the stack's copy is tried even without it. */
+  /**
+   * Set for a stack that is copied as a neighbour, not for a plug. The stack under test is tried even if this copy
+   * fails.
+   */
   readonly neighbour?: Neighbour | undefined;
   /** The data of which the copy gets only a part. By default it gets everything. */
   readonly bulk?: readonly BulkData[];
@@ -102,7 +105,10 @@ export async function listMembers(
   return members;
 }
 
-/** Nobody schedules backups of a stack without data, and taking one stops nothing. */
+/**
+ * Backs up the neighbours that have neither data nor an archive, so that they can be copied. Nobody schedules backups
+ * of a stack without data, and taking one stops nothing.
+ */
 export async function archiveStatelessNeighbours(
   ctx: OperationContext,
   neighbours: readonly Neighbour[],
@@ -130,7 +136,7 @@ export interface CopyRequest extends Pick<Variant, 'rehearsal'> {
   /** The ID of the run. */
   readonly id: string;
   readonly members: readonly Member[];
-  /** That of the last member. With an update, its copy is kept even if it does not come up. */
+  /** What the copy of the last member is for. With an update, that copy is kept even if it does not come up. */
   readonly purpose?: CopyPurpose;
   /** Set for `backups open`, whose copies have other names than those of a drill. */
   readonly opened?: { readonly toName: (stack: string) => string };
@@ -151,7 +157,8 @@ export async function restoreCopies(
   const { id, members, opened } = request;
   const { state, clock } = ctx.deps;
   const copies = members.map(({ stack }) => opened?.toName(stack) ?? toCopyName(ctx, stack));
-  // A copy that could not be removed stops only the drills that need its name, with the cause of that failure.
+  // If an earlier copy that could not be removed has one of these names, try to remove it again. A failure then stops
+  // only the drills that need the name, and gives them its cause.
   const isNameTaken = state.archive.activeDrills
     .list()
     .some(({ names }) => copies.some((copy) => names.includes(copy)));
@@ -195,7 +202,10 @@ const listShared = (running: readonly EvaluatedStack[], section: 'networks' | 'v
     }),
   );
 
-/** The generation of a restored controller is the time of its bootstrap. */
+/**
+ * Whether the archive predates the controller's recovery on a new host, and needs an image that no registry has. The
+ * `generation` of a recovered controller is the time of its bootstrap.
+ */
 const hasLostImages = ({ state }: Dependencies, { madeAtMs, images }: Manifest): boolean =>
   madeAtMs < (state.controller.selfBackup.get()?.generation ?? 0) && images.some(({ digest }) => !digest);
 
@@ -227,7 +237,7 @@ async function restoreCopy(
     if (!(error instanceof Fault && error.code === 'IMAGE_MISSING')) throw error;
     if (hasLostImages(ctx.deps, manifest))
       note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);
-    // An opened backup proves nothing, and its data is what matters.
+    // An opened backup is no test of the archive. Its data is what matters, so the current images will do.
     else if (opened) note(`an archived image of ${stack} is no longer available, so the copy runs the current ones`);
     else throw error;
     return planRestore(ctx, { ...request, images: 'current' }, signal);

@@ -56,7 +56,10 @@ export async function withDrillLease<T>(
   }
 }
 
-/** These activities run only under the node's lease, so its new holder finds only those of a crashed process. */
+/**
+ * Deletes leftover records of drills and rehearsals. Those run only under the node's drill lease, so any that its new
+ * holder finds belong to a crashed process.
+ */
 function forgetEndedActivities({ deps: { state }, node }: OperationContext): void {
   for (const { id, stack, kind, isPartOfDeploy } of state.activity.records.list())
     if (kind !== 'backup' && !isPartOfDeploy && getNodeName(stack) === node.name) state.activity.records.delete(id);

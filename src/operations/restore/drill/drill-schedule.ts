@@ -49,7 +49,7 @@ function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
   const lastBackup = stored && state.stack.lastBackups.get(name);
   if (!stored || !lastBackup) return null;
   const last = state.stack.lastDrills.get(name);
-  // A scheduled drill that has failed leaves its slot open for the retry.
+  // A scheduled drill that has failed stays due, so that it is retried.
   const usedAtMs = last?.outcome === 'failed' && stored.failures > 0 ? 0 : (last?.atMs ?? 0);
   return judgeSchedule(stored.schedule, clock.nowMs(), {
     lastMs: Math.max(usedAtMs, stored.sinceMs, stored.skipsUntilMs ?? 0),
@@ -77,7 +77,7 @@ export function updateDrillBackoff({ deps }: OperationContext, name: string, fau
   state.stack.drillSchedules.put(name, { ...stored, failures, nextMs });
 }
 
-/** The next drill is the one of the next scheduled time. */
+/** Drops the drill that is due, so that the next one runs at the next scheduled time. */
 export function skipDueDrill({ state, clock }: Dependencies, name: string): void {
   const stored = state.stack.drillSchedules.get(name);
   if (stored) state.stack.drillSchedules.put(name, { ...stored, skipsUntilMs: clock.nowMs() });

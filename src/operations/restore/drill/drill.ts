@@ -93,7 +93,7 @@ async function runDrill(
     const purpose = { subjects: [], onIsolated: (services: readonly string[]) => void isolated.push(...services) };
     const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members, purpose }, options);
     const { manifest } = members.at(-1)!;
-    // A sample that could not be restored is tried again by the next drill.
+    // Move on to the next sample of bulk data only now, so that one that could not be restored is tried again.
     if (bulk.length > 0) deps.state.stack.drillRounds.put(stack, round + 1);
     const counts = [
       ...(manifest.databases ?? []).map(
@@ -180,7 +180,10 @@ function recordResult(
   return last;
 }
 
-/** On a new host only a replica has the backups, and a moved stack has only the archive of its old name. */
+/**
+ * Finds the archive that a recovery would use, in any store. On a new host only a replica has the backups, and a moved
+ * stack has only the archive of its old name.
+ */
 export async function findRecoveryArchive(
   deps: Dependencies,
   stack: string,

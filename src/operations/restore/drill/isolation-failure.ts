@@ -1,4 +1,5 @@
-// Tells a copy that fails for lack of the host from one whose backup is bad.
+// Finds out whether a drill's copy failed only because its sandbox denies access to the host, and not because the
+// backup is bad.
 import { listDatabases } from '../../../core/databases/declared.ts';
 import type { Fault } from '../../../core/fault.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
@@ -20,7 +21,7 @@ export async function findIsolatedServices(
   const project = await whole.resolved.project();
   const runtime = ctx.runtimeFor(failed.stack);
   const databases = listDatabases(whole.stack).map(({ service }) => service);
-  // A missing folder is no such cause, because the backup can include the folder.
+  // A missing host folder does not excuse a service, because the backup could have included that folder.
   const needsHost = (name: string): boolean =>
     !databases.includes(name) && (sandbox?.lostAccess?.[name] ?? []).some((kind) => kind !== 'path');
   const isDown = (name: string): boolean =>

@@ -18,25 +18,29 @@ import { getTreeDir } from '../../stack-paths.ts';
 const MAX_SCANNED_FILES = 50;
 const MAX_SCANNED_BYTES = 256 * 1024;
 const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
-/** The host in a URL, before a port, or in a setting whose name announces one. */
+/** Matches a host name in a URL, before a port, or as the value of a setting such as `DB_HOST`. */
 const HOST = /(?:\/\/|@|(?:host(?:name)?|server|addr(?:ess)?|url)=)([\w.-]+)(?![\w.-]|:\/\/)|(?<![\w.-])([\w.-]+):\d/gi;
 
 export interface Neighbour {
   readonly stack: string;
   /**
-   * - `needed`: the stack names one of its services, and its data belongs in the copy.
+   * What a drill or rehearsal does with this neighbour:
+   * - `needed`: it must be copied with its data, because the stack's settings name one of its services.
    * - `reachable`: it is copied if it has an archive.
    * - `apart`: it is not copied.
    */
   readonly use: 'needed' | 'reachable' | 'apart';
   readonly isDeclared: boolean;
-  /** The services that the stack names. */
+  /** The neighbour's services whose host names appear in the stack's settings. */
   readonly services: readonly string[];
 }
 
 type Version = Pick<HookSubject, 'stack' | 'resolved'>;
 
-/** Each comes after those that it needs itself. Without `update`, the deployed version counts. */
+/**
+ * Lists the stack's neighbours, and theirs in turn. Each comes after the stacks that it needs. Without `update`, the
+ * stack's deployed version is examined.
+ */
 export async function findNeighbours(
   ctx: OperationContext,
   stack: string,
@@ -95,7 +99,8 @@ async function listDirectNeighbours(
   const hosts = new Set(texts.flatMap((text) => [...text.matchAll(HOST)].map(([, a, b]) => a ?? b)));
   const ownNames = new Set(desired.services.flatMap((service) => listHostNames(desired, service)));
   return candidates.flatMap(({ other, theirs, reached, isDeclared }): Neighbour | [] => {
-    // On a proxy's network, any common word is the name of some stack's service.
+    // On a proxy's shared network, any common word is the name of some stack's service. So unless `dependsOn` names the
+    // other stack, a word counts only where it is used as a host name.
     const named = reached.filter((service) =>
       listHostNames(theirs!, service).some((name) => !ownNames.has(name) && (isDeclared ? words : hosts).has(name)),
     );
@@ -120,7 +125,7 @@ const listHostNames = (desired: Desired, service: DesiredService): readonly stri
   ...service.networks.flatMap(({ aliases }) => aliases),
 ];
 
-/** The variables, commands, jobs and mounted files of git, in which a stack can name a host. */
+/** Returns the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. */
 async function listSettings({ deps }: OperationContext, { stack, resolved }: Version): Promise<readonly string[]> {
   const { services } = await resolved.project();
   const tree = getTreeDir(deps.settings.stateDir, stack.name);
@@ -142,8 +147,9 @@ async function listSettings({ deps }: OperationContext, { stack, resolved }: Ver
 }
 
 /**
- * One `apply` holds the leases of all its stacks. Only a stack that is deployed first (`isEarlier`) cannot be deployed
- * during the backup, so any other then throws LOCK_HELD.
+ * Backs up a neighbour for a drill or rehearsal. One `apply` holds the leases of all its stacks, and the backup may
+ * share such a lease only if the neighbour was deployed first (`isEarlier`). Any other could be deployed during the
+ * backup, so this throws LOCK_HELD.
  */
 export async function backUpForCopy(ctx: OperationContext, stack: string, isEarlier: boolean, signal: AbortSignal) {
   const isLeased = listCurrentLeases().some(({ stacks }) => stacks?.includes(stack));

@@ -1,4 +1,5 @@
-// Starts a copy without the sidecars that cannot run in isolation.
+// Starts the sandboxed copy of a stack, and leaves out the sidecars that cannot run in isolation, such as an exporter
+// or a tunnel.
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type ComposeProject, listMounts, listVolumesFrom } from '../../../core/compose/project.ts';
@@ -11,7 +12,7 @@ import type { OperationContext } from '../../context.ts';
 import { buildAppliedRecord } from '../../deploy/steps/record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
-/** What exporters read. An application mounts other paths of the host, such as its media or the time zone. */
+/** The host paths that monitoring exporters read. An application mounts others, such as its media or the time zone. */
 const EXPORTED_PATHS = /^\/(?:$|(?:proc|sys|dev|run|var\/(?:run|log|lib\/docker))(?:\/|$))/;
 
 export interface CopyPurpose {
@@ -49,7 +50,10 @@ export interface StartedCopy {
 export const listLeftOut = ({ deps }: OperationContext, revision: string): readonly string[] =>
   deps.state.archive.syntheticCommits.get(revision)?.imitation?.leftOut ?? [];
 
-/** Most services run without their GPU or their capability, so only a failure shows that one needs the host. */
+/**
+ * Deploys the copy, and deploys it again without each sidecar that fails. Most services run without their GPU or their
+ * capability, so only a failure shows that one needs the host.
+ */
 export async function startCopy(ctx: OperationContext, first: EvaluatedStack, start: CopyStart): Promise<StartedCopy> {
   let evaluated = first;
   const leaveOut = async (names: readonly string[]): Promise<boolean> => {
@@ -77,7 +81,9 @@ export async function startCopy(ctx: OperationContext, first: EvaluatedStack, st
   }
 }
 
-/** An older archive does not list its mounts. */
+/**
+ * Whether the archive has data of the service. An older archive does not list its mounts, so any writable one counts.
+ */
 const hasArchivedData = ({ mounts }: Manifest, project: ComposeProject, service: string): boolean =>
   mounts?.some((mount) => mount.service === service && mount.status === 'captured') ??
   listMounts(project, service).some(({ read_only: isReadOnly, target }) => !isReadOnly && !SYSTEM_PATHS.test(target));
@@ -85,7 +91,10 @@ const hasArchivedData = ({ mounts }: Manifest, project: ComposeProject, service:
 export const listWords = (value: unknown): readonly string[] =>
   typeof value === 'object' && value !== null ? Object.entries(value).flat().flatMap(listWords) : [String(value)];
 
-/** Lists the services that the copy may do without. A useless one is not even tried, because it may fail at any time. */
+/**
+ * Lists the services that the copy may do without. One with `isUseless` has lost the Docker socket and is left out from
+ * the start, because it may fail at any time.
+ */
 async function listSidecars(
   { stack, resolved }: EvaluatedStack,
   { manifest, purpose: { subjects, update } }: CopyStart,

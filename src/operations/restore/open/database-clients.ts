@@ -1,4 +1,5 @@
-// Finds a command for the client of each database in an opened backup. It offers only one that has logged in.
+// Finds the command that opens a client for each database of an opened backup. A command is offered only after a test
+// login with it has worked.
 import { listDatabases } from '../../../core/databases/declared.ts';
 import type { Database } from '../../../core/databases/recipe.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -41,7 +42,7 @@ export async function listDatabaseClients(
   const { stack } = await loadStackAtRevision(ctx, copy.revision, copy.stack);
   const guessed = manifest.images.flatMap(({ service, reference }) => {
     const kind = guessClientKind(reference);
-    // A one-shot such as a migration often uses the server's image for its client.
+    // Skip a service without mounts. A one-shot such as a migration often uses the server's image only for its client.
     const hasData = manifest.mounts?.some((mount) => mount.service === service) ?? true;
     return kind && hasData ? { service, kind } : [];
   });

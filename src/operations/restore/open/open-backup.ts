@@ -29,14 +29,17 @@ import { type OpenedPort, PortForwarder } from './port-forwarder.ts';
 
 /** How many copies of one stack can be open at a time. */
 const MAX_COPIES = 9;
-/** This leaves room for the longest suffix and that of a first boot, so that no two copies get the same name. */
+/**
+ * The longest stack name that leaves room for `-open9` and the suffix of a first boot. If a suffix were cut off, two
+ * copies could get the same name.
+ */
 const MAX_BASE_NAME = 51;
-/** A stack may publish a range of thousands. */
+/** How many published ports get an address by default, since a stack may publish a range of thousands. */
 const MAX_PUBLISHED_PORTS = 100;
 
 export interface OpenInput extends ArchiveChoice {
   readonly stack: string;
-  /** They get an address in addition to the ports that the archived version publishes. */
+  /** Further ports to forward, in addition to those that the archived version publishes. */
   readonly ports: readonly PortRequest[];
   /** Counts from the moment at which the copy is ready. */
   readonly durationMs: number;
@@ -76,7 +79,10 @@ interface Session {
   readonly ports: readonly OpenedPort[];
 }
 
-/** Returns once the copy is removed. A signal before `onOpened` throws its reason, and one after it closes the backup. */
+/**
+ * Returns once the copy is removed. If the signal aborts before `onOpened`, this throws its reason. After that, the
+ * signal only closes the backup.
+ */
 export async function openBackup(
   parent: OperationContext,
   input: OpenInput,
@@ -94,7 +100,7 @@ export async function openBackup(
   const members = await listMembers(deps, stack, () => {}, {}, neighbours, findOther, choose);
   const forwarder = new PortForwarder(ctx, note);
   try {
-    // A wrong or taken port must not cost the time of a restore.
+    // Listen before the restore, so that a wrong or taken port fails at once.
     const ports = await listenOnRequested(forwarder, members.at(-1)!, input.ports);
     if (ports.length === 0 && deps.store.applied(stack)?.desired.services.every(({ ports }) => ports.length === 0))
       note(`${stack} publishes no port; to reach one of its services, start again with --port SERVICE:PORT`);

@@ -34,7 +34,7 @@ export class PortForwarder {
     this.#note = note;
   }
 
-  /** Connections wait until `start`. Throws PORT_TAKEN. */
+  /** Listens on loopback. Incoming connections wait until `start` is called. Throws PORT_TAKEN. */
   async listen({ service, port, localPort }: ForwardedPort): Promise<OpenedPort> {
     let lastProblem: string | null = null;
     const listener = await requireRelay(this.#ctx).listen(localPort, async (connection) => {

@@ -65,7 +65,8 @@ export async function reviewSharing(
   const { deps } = ctx;
   const resolve = createLinkResolver(ctx);
   const peers = members.filter((member) => member.target !== target);
-  // A copy that arrives under a new name or on a new node must find its places empty, which another check ensures.
+  // A stack that is restored under a new name or on a new node is not compared with the deployed stacks. Its volumes
+  // and folders must be empty, which another check ensures.
   const isInPlace = target === manifest.stack || deps.store.applied(target) !== null;
   const deployed = listFleetMounts(deps);
   const lost = listLostMounts(deps, peers).filter(
@@ -83,7 +84,8 @@ export async function reviewSharing(
     const name = location.kind === 'volume' ? location.name : location.path;
     const parts: KeptPart[] = [];
     for (const part of listKeptParts(place, others, rivals)) {
-      // A lost stack may start before this switch, and what it then writes to an empty place must not block the data.
+      // A stack that waits for its recovery may start before this one's data is in place. If the shared location is
+      // empty now, what that stack writes there must not keep the archived data out.
       const isLost = part.reason === 'writer' && lost.some(({ stack }) => stack === part.stack);
       const live = location.kind === 'volume' ? { kind: location.kind, name } : toFolder(join(name, part.path));
       if (!isLost || (manifest.runtime !== 'swarm' && (await mayHoldData(deps, live, signal)))) parts.push(part);
@@ -152,7 +154,7 @@ async function listPlaces(
       stack: target,
       payload,
       location,
-      // A stack is a reader if either the archived or the deployed version is one.
+      // The stack counts as a mere reader if the archived or the deployed version only reads the location.
       writes:
         current.length > 0 && found.written.length > 0
           ? current.flatMap((use) => (use.isWritable ? use.location : []))
@@ -167,7 +169,7 @@ async function listPlaces(
   return places;
 }
 
-/** Returns null for a payload that goes to a place which no other stack can know. */
+/** Returns where a payload will be restored, or null if no other stack can know that place. */
 function locate(deps: Dependencies, { target, manifest }: RestoredArchive, payload: PayloadRecord): Located | null {
   const swarmNode = target === manifest.stack ? manifest.swarm?.nodes[payload.name] : undefined;
   const host = { node: getNodeName(target), ...(swarmNode && { swarmNode }) };
@@ -196,7 +198,8 @@ function locate(deps: Dependencies, { target, manifest }: RestoredArchive, paylo
   }
   const treePath = toTreePath(payload);
   const path = toRepositoryPath(treePath);
-  // The manifest has absolute paths below the old state directory and overlay, which may both have been elsewhere.
+  // Match by the end of the path, because the manifest has absolute paths below the old state directory and overlay,
+  // which may both have been elsewhere.
   const suffix = `/${path.replace(/^(?:\.\.\/)+/, '')}`;
   const wasInTree = manifest.mounts?.some(
     ({ type, source }) => type === 'project-path' && findBelow(source, suffix) === '',

@@ -1,4 +1,5 @@
-// Decides which container names a restored stack has to leave to its original.
+// Decides which `container_name` settings a stack must drop when it is restored beside its original, which still uses
+// those names.
 import { findMisleadingName } from '../../../core/render/dropped-names.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -6,14 +7,20 @@ import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
 import type { Dependencies } from '../../dependencies.ts';
 
-/** A drill has no container names at all, and a moved stack has no original to leave them to. */
+/**
+ * Returns the deployed stack beside which the restored one will run, or null. It is null for a drill, which uses no
+ * container names, and for a move, which leaves no original behind.
+ */
 function findOriginal({ store }: Dependencies, request: RestoreRequest): Applied | null {
   const { stack, target = stack, enclosed, isMove } = request;
   const isBeside = target !== stack && getNodeName(target) === getNodeName(stack) && !enclosed && !isMove;
   return isBeside ? store.applied(stack) : null;
 }
 
-/** The archive of a copy has the Compose files of its original, so what the copy has left out stays out. */
+/**
+ * Lists the container names that the restored stack must not use. If the archived stack was itself a copy, the names
+ * that it dropped stay dropped, because its archive has the Compose files of its original.
+ */
 export function listTakenNames(deps: Dependencies, request: RestoreRequest): readonly string[] {
   const { stack, target = stack } = request;
   if (request.enclosed || getNodeName(target) !== getNodeName(stack)) return [];

@@ -1,4 +1,5 @@
-// Decides how one stack of a recovery is restored. A lost stack returns to its last state, and any other to its archive's.
+// Decides which secrets and settings one stack of a recovery gets. A stack that was lost with its host or node gets
+// those that it had last, and any other gets those in its archive.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -63,8 +64,9 @@ export async function describeRequestRotations(
 }
 
 /**
- * Returns what the request that gave a lost stack its data had changed, if the archive is older than that. Without it, a
- * clone would come back with the ports and providers of its original.
+ * Returns the overrides of the restore or clone that created a lost stack, if the stack is recovered from an archive
+ * that is no newer than the one used then. Without them, a clone would come back with the ports and providers of its
+ * original.
  */
 export function recallOverrides(
   deps: Dependencies,

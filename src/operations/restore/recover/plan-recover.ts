@@ -142,7 +142,7 @@ export async function planRecover(
       // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
       const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
       plannedMembers.push({ ...node, dependsOn, desired: planned.desired });
-      // A moved or cloned stack has already parted from those that its original shared data with.
+      // A moved or cloned stack no longer shares data with the stacks that its original shared data with.
       if (manifest.stack === node.stack) recovered.push({ plan, manifest, origins: planned.origins });
       if (vault) {
         const values = await selectVaultValues(deps, manifest, plan, signal);
@@ -172,7 +172,8 @@ export async function planRecover(
         plannedMembers.some(({ target, desired }) => target === step.target && createsExternal(desired, external)),
     );
     if (isCreated) continue;
-    // On the stack's own node, a bootstrap has tried already, and a second failure would cost the approvals.
+    // A missing network is created only on another node. On the stack's own, the bootstrap has tried already, and a
+    // second failure would use up the request's approvals.
     const network =
       kind === 'network' &&
       getNodeName(stack) !== getNodeName(target) &&

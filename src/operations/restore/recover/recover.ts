@@ -45,7 +45,7 @@ export async function recover(
   };
 
   if (record.endedAtMs === 0) {
-    // They come first, so that no network of a stack takes their subnet.
+    // Create the external networks first, so that no stack's own network takes their subnet.
     for (const network of plan.networks ?? []) await recreateNetworks(ctx, network.target, [network], options);
     for (const { target } of steps) holdTarget(ctx.deps, id, target);
     const replacing = steps.filter(({ stack }) => record.replacedHolds?.[stack] !== undefined);

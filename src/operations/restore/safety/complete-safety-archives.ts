@@ -1,6 +1,6 @@
-// Replaces the safety archive of a finished restore with one of the data as it was at the switch. The first archive
-// lacks what the stack wrote while the restore was being prepared. The previous data is at rest by now, so reading it
-// stops nothing.
+// A safety archive is the backup that a restore takes of the data that it replaces. It lacks what the stack wrote while
+// the restore was being prepared, so this file replaces it with an archive of the data as it was at the switch to the
+// restored data. Nothing uses the previous data by then, so reading it stops no service.
 
 import { chooseManifestVersion, encodeManifest, type Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
@@ -28,7 +28,9 @@ import { RestoreJournal } from '../restore-journal.ts';
 import { assertPlannedNodes, openRestoreContext } from '../swarm/restore-context.ts';
 import { locatePreviousData, type PreviousData } from './previous-data.ts';
 
-/** A failed attempt may have read all the data, for example before the store was full. */
+/**
+ * Retries are this far apart because they are costly: an attempt may read all the data before it fails on a full store.
+ */
 export const SAFETY_RETRY_MS = 15 * 60_000;
 
 /** The attempts that run in this process, by restore. A request and the controller's loop may both ask for one. */
@@ -71,7 +73,7 @@ async function attemptCompletion(
   } catch (error) {
     if (signal.aborted) throw new Fault('CANCELLED', 'the safety archive was interrupted', { cause: error });
     const current = ctx.deps.state.request.restores.get(record.id);
-    // What remains after the new archive is recorded is only tidying up.
+    // The new archive is already recorded and only the tidying up has failed, so there is nothing to report.
     if (!current?.safetyDue) return;
     const reason = redact(asFault(error, 'ARCHIVE_FAILED').message);
     const status = `archive ${record.safetyArchive} lacks the last writes, so the previous data is kept until the controller can archive it: ${reason}`;
@@ -120,7 +122,10 @@ async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSigna
   if (omitted.length === 0 && first.payloads.every(isReplaced)) await removeFirstArchive(ctx, firstId, archive);
 }
 
-/** Of two safety archives, an operator could restore the incomplete one. An archive that is in use expires later. */
+/**
+ * Removes the incomplete safety archive, so that an operator cannot restore it by mistake. If it is in use, it stays
+ * and expires later.
+ */
 async function removeFirstArchive(ctx: OperationContext, id: string, successor: string): Promise<void> {
   ctx.deps.state.archive.pins.delete(id);
   const snapshot = await readCurrentFleet(ctx);
@@ -172,7 +177,10 @@ async function writeArchive(
   }
 }
 
-/** The first archive's dump stood for all of a server's files, whatever `backup.exclude` names among them. */
+/**
+ * Drops the `backup.exclude` globs inside a database's files. The first archive had a complete dump in their place, so
+ * this one needs all of the files.
+ */
 function withWholeDatabases(entry: SafetySource, first: Manifest): SafetySource {
   const { exclude: globs = [], ...identity } = entry.identity;
   const exclude = withoutRebuiltPaths(
@@ -225,7 +233,10 @@ function storeSource(
   });
 }
 
-/** Keeps the first archive's declaration and secrets. The files of a stopped server need no dump and no first boot. */
+/**
+ * Builds the new archive's manifest, with the first archive's declaration and secrets. It lists no dumps, because the
+ * files of a stopped server can be restored as they are.
+ */
 function describeFiles(
   first: Manifest,
   payloads: readonly PayloadRecord[],

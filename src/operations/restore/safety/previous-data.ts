@@ -1,4 +1,4 @@
-// Finds where a stack's data from before a restore lies after the switch.
+// Finds where the data that a restore has replaced lies now, so that it can be archived.
 
 import { basename, join, relative } from 'node:path';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
@@ -18,7 +18,7 @@ export interface PreviousData {
   readonly atRest: readonly SafetySource[];
   /** The mounted volume names and paths that the restore did not replace, and that may have changed since. */
   readonly inUse: readonly string[];
-  /** Those whose previous contents no longer exist. */
+  /** The mounted volume names and paths whose previous contents no longer exist. */
   readonly gone: readonly string[];
 }
 

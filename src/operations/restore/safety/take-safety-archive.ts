@@ -18,7 +18,10 @@ export interface SafetyOptions {
   readonly backup: (stack: string, purpose: 'safety') => Promise<string>;
 }
 
-/** Ends in `phase`. The stack goes on writing afterwards, so a restore records what `completeSafetyArchives` must read. */
+/**
+ * Takes the backup and moves the journal to `phase`. The stack goes on writing afterwards, so a restore also records
+ * the data that `completeSafetyArchives` must read again.
+ */
 export async function takeSafetyArchive(
   journal: RestoreJournal,
   { backup, signal }: SafetyOptions,
@@ -28,7 +31,7 @@ export async function takeSafetyArchive(
   if (!plan.safety) return journal.save({ phase });
   const safetyArchive = await backup(plan.target, 'safety');
   ctx.deps.state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: record.id }));
-  // An upgrade carries the later writes over into the new version.
+  // An upgrade needs no second read, because it carries the later writes over into the new version.
   const due = plan.upgrade ? {} : { safetyDue: await listSafetySources(ctx.unrouted, plan.target, signal) };
   journal.report('live data', `archived as ${safetyArchive}`, { phase, safetyArchive, ...due });
 }

@@ -1,4 +1,5 @@
-// Reaches the nodes on which the restore of a Swarm stack writes host folders, and stages and retains their copies.
+// Finds the nodes on which the restore of a Swarm stack writes host folders. The restored and the previous contents of
+// a folder are kept on that node too.
 
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
@@ -11,7 +12,9 @@ import { getStacksDir } from '../../stack-paths.ts';
 
 type Placed = Pick<RestorePlan, 'volumeNodes'>;
 
-/** `path` is at or below the live folder or one of its copies. */
+/**
+ * Returns the node of the folder that contains `path`, which may be the live folder or its restored or previous copy.
+ */
 export const findFolderNode = ({ volumeNodes = [] }: Placed, path: string): VolumeNode | undefined =>
   volumeNodes.find(({ key, names }) => isHostPath(key) && names.some((name) => isWithin(toFolderKey(path), name)));
 
@@ -34,7 +37,10 @@ export function listFolderHosts(deps: Dependencies, { volumeNodes }: Placed): re
   return [...nodes].map((node) => getNodeDependencies(deps, node));
 }
 
-/** Swarm rejects a task whose bind source is missing, as an excluded folder inside a copy is. */
+/**
+ * Creates the missing bind sources in the stacks' folder on each node, because Swarm rejects a task that lacks one. A
+ * folder that the backup excluded is missing from the restored data.
+ */
 export async function createPrivateFolders(deps: Dependencies, plan: Placed, { swarm }: Desired): Promise<void> {
   for (const { Source } of swarm?.services.flatMap(({ spec }) => listBindMounts(spec.TaskTemplate)) ?? []) {
     if (!isWithin(Source, getStacksDir(deps.settings.stateDir)) || !findFolderNode(plan, Source)) continue;

@@ -104,13 +104,16 @@ export async function assertRestoredPins(
   }
 }
 
-/** A service may mount a host folder by a link to it. */
+/** Returns all names of a volume or host folder, because a service may mount a folder through a link to it. */
 function withAliases(plan: Placed, name: string): readonly string[] {
   const { names = [] } = (isHostPath(name) && findVolumeNode(plan, name)) || {};
   return names.includes(name) ? names : [name];
 }
 
-/** A reader of a folder above the data, such as a monitoring agent, does not count. */
+/**
+ * Whether a mount of `source` uses the data at `path`. A read-only mount of a folder above it, such as a monitoring
+ * agent's, does not count.
+ */
 const reachesPath = (path: string, source: string, isReadOnly: unknown): boolean =>
   isWithin(source, path) || (!isReadOnly && source !== '/' && isWithin(path, source));
 

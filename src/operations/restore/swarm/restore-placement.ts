@@ -160,7 +160,7 @@ export async function planRestorePlacement(
     if (!isSchedulable(swarmNode)) throw refuse(first, 'no-node', `Swarm node ${hostname} is down, paused or drained`);
     for (const key of keys) {
       const names = isHostPath(key) ? [...new Set([key, await resolveRealPath(holder.deps, key)])] : listNames(key);
-      // A path alone must tell its node.
+      // Refuse overlapping paths on different nodes, because a folder's node is later looked up by its path alone.
       const isNested = (other: string): boolean => names.some((name) => isWithin(name, other) || isWithin(other, name));
       const rival =
         isHostPath(key) && volumeNodes.find((other) => other.swarmNodeId !== ID && other.names.some(isNested));

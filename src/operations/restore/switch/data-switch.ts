@@ -93,7 +93,10 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
   for (const line of lines) journal.note(line);
 }
 
-/** Stores the moves. Until the first one begins, it can be repeated with other targets. */
+/**
+ * Plans and stores the moves that put the restored data in place. Until the first move begins, it can be called again
+ * with other targets.
+ */
 export async function planSwitch(
   journal: RestoreJournal,
   {
@@ -206,7 +209,10 @@ async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promi
   if (started) throw new Fault('RESTORE_FAILED', `${started} was started while its data was being replaced`);
 }
 
-/** An upgrade also needs the old files to itself, if the new ones go elsewhere. */
+/**
+ * Lists the live data that nothing may use during the switch. For an upgrade, that includes the old files even if the
+ * new ones go elsewhere.
+ */
 const listLiveData = (journal: RestoreJournal): readonly DataLocation[] => [
   ...getSwitch(journal).targets.map(({ live }) => live),
   ...(journal.plan.upgrade ? [journal.plan.upgrade.source] : []),

@@ -1,4 +1,5 @@
-// Selects the parts of a switch's target that keep their live contents, because they are another stack's data.
+// Selects the parts of a volume or folder that keep their live contents in a restore, because they are another stack's
+// data.
 import { Fault } from '../../../core/fault.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { KeptData, RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -12,7 +13,10 @@ export const toInnerLocation = (folder: string, path: string, kind: 'folder' | '
   within: folder,
 });
 
-/** Nothing is lost where the live data is missing or empty, so the archive fills that. */
+/**
+ * Returns only the planned parts that may hold data now. A missing or empty one has nothing to lose, so the archive
+ * fills it.
+ */
 export async function listKeptData(
   deps: Dependencies,
   plan: RestorePlan,
@@ -35,7 +39,7 @@ export async function mayHoldData(deps: Dependencies, location: DataLocation, si
   try {
     return !['missing', 'empty'].includes(await payloads.findContents(location, signal));
   } catch (error) {
-    // What cannot be read may be there.
+    // A location that cannot be read may hold data.
     if (error instanceof Fault && !signal.aborted) return true;
     throw error;
   }

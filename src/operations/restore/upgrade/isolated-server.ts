@@ -19,7 +19,10 @@ type Role = 'old' | 'new';
 const SOCKET_FOLDERS = ['/run/postgresql', '/var/run/postgresql', '/tmp'];
 const LOG_LINES = 10;
 
-/** Besides the network, a client could use a socket in a shared mount. So the data is all that the server can write to. */
+/**
+ * Mounts the server's data, and makes that the only shared storage that it can write to. Otherwise a client could reach
+ * the server through a socket in a shared mount, even without a network.
+ */
 function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgrade, role: Role): void {
   const service = project.services[upgrade.service] ?? {};
   const [data, { mount: target }] =
@@ -67,7 +70,7 @@ export interface IsolatedServerInput {
   readonly role: Role;
   readonly resolved: Resolved;
   readonly image: string;
-  /** The folder that gets a volume of its own, for `startDumpClient`. */
+  /** The folder of the server's socket. It gets a volume of its own, which `startDumpClient` mounts too. */
   readonly sockets?: string | null;
 }
 
@@ -130,7 +133,10 @@ export async function startDumpClient(
   return new DatabaseServer(deps, name, { service, kind: 'postgres' }, signal);
 }
 
-/** Waits for the server, and makes sure that it runs on the planned files. The dump of any others would verify too. */
+/**
+ * Waits for the server, and makes sure that it runs on the planned files. The later comparison of rows would not notice
+ * a dump of the wrong files.
+ */
 export async function connect(
   deps: Dependencies,
   upgrade: DatabaseUpgrade,
@@ -165,7 +171,7 @@ export async function removeIsolatedServers(
   signal: AbortSignal,
 ): Promise<void> {
   const toName = (role: SideRole): string => toSideName(getProjectName(target), upgrade.service, role);
-  // The old server's volume for its socket goes with its container only if no client mounts it.
+  // Remove the dump client first, or the volume with the old server's socket would outlive that server's container.
   await jobs.remove(toName('tool'), signal);
   await Promise.all(
     [toName('old'), toName('new')].map(async (name) => {

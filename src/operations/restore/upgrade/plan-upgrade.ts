@@ -27,7 +27,7 @@ import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { planReplacement } from './plan-replacement.ts';
 
-/** The commit is left out, because signing the request moves it. */
+/** Leaves the commit out of the digest, because signing the request makes a new commit. */
 export const computeUpgradeDigest = ({ target, safety, upgrade }: UpgradePlan): string =>
   sha256(canonicalJson({ target, safety, upgrade }));
 
@@ -57,7 +57,7 @@ export async function planUpgrade(
   const change = selectChange(await listVersionChanges(deps, evaluated, { signal, mayRun: true }), service);
   if (!change.server?.mount) throw createHoldFault(deps, evaluated, change);
   const mount = formatMount(change.server.mount, evaluated.resolved.desired, getTreeDir(deps.settings.stateDir, stack));
-  // The command of the hold shows a path without the secrets in it.
+  // The request command that Windlass suggests has secrets redacted from the path, so accept that form too.
   if (!request.mounts.includes(mount) && !request.mounts.includes(deps.redact(mount)))
     throw new Fault(
       'PLAN_STALE',
@@ -76,7 +76,9 @@ export function selectChange(changes: readonly VersionChange[], service: string)
   return changes[0];
 }
 
-/** Throws whatever refuses the commit, apart from the hold. */
+/**
+ * Evaluates the stack at the commit. Throws if anything but the change of major version keeps it from being deployed.
+ */
 export async function evaluateForUpgrade(
   ctx: OperationContext,
   stack: string,

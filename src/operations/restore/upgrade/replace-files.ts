@@ -116,7 +116,10 @@ async function* countBytes(
   }
 }
 
-/** A new version that rejects its mounts or the old settings fails here, before any downtime. */
+/**
+ * Starts the new server on empty storage while the old one still serves. A new version that rejects its mounts or the
+ * old settings thus fails before any downtime.
+ */
 async function prepareNewServer(
   journal: UpgradeJournal,
   { resolved }: EvaluatedStack,
@@ -165,7 +168,10 @@ const listServers = async ({ ctx, plan }: UpgradeJournal) =>
     ({ service, oneOff }) => service === plan.upgrade.service && !oneOff,
   );
 
-/** Tells when each of the service's containers last started. Returns null while one runs. */
+/**
+ * Returns the IDs and start times of the service's containers, or null while one runs. A later call shows whether the
+ * old server was started meanwhile.
+ */
 async function readStarts(journal: UpgradeJournal): Promise<string | null> {
   const servers = await listServers(journal);
   return servers.some(isActiveContainer)
@@ -220,7 +226,10 @@ export async function startNewServer(
   return downtimeMs;
 }
 
-/** The switch has removed the old container, so the diff sees no replacement for which `depends_on.restart` is due. */
+/**
+ * Adds the restarts that `depends_on.restart` asks for. The diff lacks them, because the old container is already
+ * removed, so it sees a new database instead of a replaced one.
+ */
 function withDependentRestarts(evaluated: EvaluatedStack, database: string): EvaluatedStack {
   const {
     diff,

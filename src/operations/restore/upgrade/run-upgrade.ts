@@ -1,4 +1,5 @@
-// Runs a signed upgrade: a deploy of git's commit that replaces the database's files at the step that would hold it.
+// Runs a signed database upgrade. It deploys git's commit, and replaces the database's files at the step where an
+// ordinary deploy would be refused for the new major version.
 
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
@@ -117,10 +118,13 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
   journal.report(target, 'deployed and healthy', { fault: null });
 }
 
-/** Decides which version the database ends in. */
+/**
+ * Records the failure, and decides where the database ends up: on the new version after the switch of its files, and
+ * otherwise back on the old one.
+ */
 function recordFailure(journal: UpgradeJournal, fault: Fault): void {
   const { code } = fault;
-  // The result of a request is published, and that of a rehearsal may quote data.
+  // The result of a request is published, so it must not include a rehearsal's message, which may quote data.
   const message = isGateCode(code)
     ? `its rehearsal did not pass; see \`windlass history ${journal.plan.target}\``
     : fault.message;
@@ -140,7 +144,7 @@ async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
   const { store } = ctx.deps;
   await returnToOldFiles(journal);
   const [applied, attempt] = [store.applied(plan.target), store.attempt(plan.target)];
-  // An earlier deploy that has changed the stack is finished by the next commit, as always.
+  // If a deploy has already changed containers or owes hooks, leave it for the next commit to finish, as usual.
   if (!applied || attempt?.touched || listOwedPhases(attempt).length > 0) return;
   store.deleteAttempt(plan.target);
   try {

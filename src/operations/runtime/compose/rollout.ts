@@ -83,7 +83,8 @@ class Rollout {
       const failure = await this.#explain(error).catch(() => error);
       // If the cleanup fails too, the next diff finds the containers. The first error is the one to report.
       await this.#removeFailed(before).catch(() => {});
-      // If the old containers are broken too, the cause may lie elsewhere, and further attempts disturb nobody.
+      // If the old containers are broken too, the cause may lie elsewhere and retries disturb nobody, so do not limit
+      // them.
       throw before.every(isBroken) ? failure : markStartFirst(failure);
     }
   }
@@ -114,7 +115,10 @@ class Rollout {
   }
 }
 
-/** The mark limits the attempts. An error of the engine says nothing about the release, and gets none. */
+/**
+ * Marks the failure of a start-first update, so that its retries are limited. An error of the engine says nothing about
+ * the release, and is not marked.
+ */
 function markStartFirst(error: unknown): unknown {
   if (!(error instanceof Fault) || !['SERVICE_CRASHED', 'SERVICE_UNHEALTHY'].includes(error.code)) return error;
   return new Fault(error.code, error.message, { data: { ...error.data, order: 'start-first' } });

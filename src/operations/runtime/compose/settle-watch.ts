@@ -1,4 +1,5 @@
-// Assesses the successive evaluations of a Compose stack while its deploy settles.
+// Judges the health of a Compose stack again and again while its deploy waits for the containers to stay up (to
+// settle).
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { parseGoDuration } from '../../../core/diff/update-config.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -16,7 +17,10 @@ export class SettleWatch {
   readonly #untouched: readonly string[];
   /** By container ID, the restarts that do not count against the deploy. */
   readonly #earlierRestarts = new Map<string, number>();
-  /** The untouched containers that were failing at first, with the restart count that their next start will have. */
+  /**
+   * The containers that the deploy did not touch and that were already failing, each with the restart count that its
+   * next start will have.
+   */
   #failing: ReadonlyMap<string, number> | null = null;
   #othersReadyMs = 0;
   #missingSinceMs: number | null = null;
@@ -51,8 +55,8 @@ export class SettleWatch {
   }
 
   /**
-   * A container may fail for lack of the service that the deploy repairs. It is therefore judged by its first start or
-   * health check after the other containers are ready.
+   * Lists the containers that were already failing and still get time to recover. Such a container may fail for lack of
+   * the service that the deploy repairs, so it is judged by its first start or health check after the others are ready.
    */
   #listRecovering(desired: Desired, containers: readonly ObservedContainer[], nowMs: number): ReadonlySet<string> {
     const failing = containers.filter(

@@ -15,7 +15,7 @@ import { stopPredecessors } from './removals.ts';
 /** Docker too takes a container as started once it has run this long. */
 const PROVEN_MS = 10_000;
 
-/** A container in a restart loop runs for a moment each time. */
+/** Whether the container may be in a restart loop, in which it runs for a moment each time. */
 export const hasJustRestarted = ({ detail }: ObservedContainer, nowMs: number): boolean =>
   detail !== null && detail.restartCount > 0 && Math.abs(nowMs - Date.parse(detail.startedAt)) < PROVEN_MS;
 
@@ -44,7 +44,7 @@ export async function startService(
     (change) =>
       change.service === name ||
       (change.cause === 'service-removed' && whole.listContainersOf([change]).some(isInTheWay)) ||
-      // No later diff would know that this restart is due.
+      // Also restart the services that follow this one. Once it is replaced, no later diff would show that this is due.
       (change.cause === 'dependency-anew' && change.detail === name),
   );
   await stopPredecessors(whole, { services: new Set([name]), migrations: [] });
@@ -52,7 +52,10 @@ export async function startService(
   await converge(new ConvergeRun(deps, observer, narrowed, ctx));
 }
 
-/** Compose would replace a changed network, and so cut off the services that still work. That waits for the deploy. */
+/**
+ * Keeps the existing networks as they are. Compose would replace a changed one, and so cut off the services that still
+ * work. The deploy itself changes the networks later.
+ */
 function keepNetworks({ resolved, index }: EvaluatedStack): EvaluatedStack['resolved'] {
   const networks = index.networks.get(resolved.desired.project) ?? [];
   const formerNetworkHashes = Object.fromEntries(networks.map(({ name, configHash }) => [name, configHash]));

@@ -1,4 +1,5 @@
-// Stops the old containers whose storage a stage's one-shots mount. After a failure, the deploy starts them again.
+// Stops the old containers that share storage with the one-shots that are about to run, such as a migration. After a
+// failure, the deploy starts them again.
 import { RUNNING } from '../../../core/diff/containers.ts';
 import type { Stage } from '../../../core/diff/stages.ts';
 import { withStoppedServices } from '../../../core/state/applied.ts';
@@ -9,7 +10,7 @@ export async function stopForOneShots(run: ConvergeRun, { migrations }: Stage): 
   const { store } = run.deps;
   const changes = run.changes.filter(({ stopsBefore }) => stopsBefore?.some((name) => migrations.includes(name)));
   if (changes.length === 0) return;
-  // An earlier stage may have stopped or removed some.
+  // Observe again, because an earlier stage of the deploy may have stopped or removed some of the containers.
   const running = (await run.observeContainers()).filter(
     ({ id, state }) => RUNNING.has(state) && changes.some((change) => change.id === id),
   );

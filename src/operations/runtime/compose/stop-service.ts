@@ -56,7 +56,10 @@ export interface StopScope {
   readonly stopSettings?: StopSettings | undefined;
 }
 
-/** The setting is not part of the desired state, so that changing it deploys nothing. */
+/**
+ * Reads the service's drain setting from its declaration. It is not part of the desired state, so that changing it
+ * deploys nothing.
+ */
 export function readDrain(
   { stack, snapshot }: Pick<EvaluatedStack, 'stack' | 'snapshot'>,
   service: string,
@@ -85,7 +88,7 @@ export async function stopService(
   const isRemoved = (container: ObservedContainer): boolean =>
     end === 'remove' || (end === 'stop' && spent.includes(container) && listAnonymousMounts(container).length === 0);
   const hooks = await loadPreStopHooks(scope, runsPreStop ? running : []);
-  // The name records the drain command, so that no diff after a crash keeps the container.
+  // Mark the container as drained in its name, so that a deploy that resumes after a crash replaces it.
   for (const container of spent)
     if (isRemoved(container) && !isDraining(container))
       await engine.rename(container.id, `${container.name}${DRAINING_SUFFIX}`, scope.signal);

@@ -40,7 +40,10 @@ export function listPendingOwners(
   });
 }
 
-/** The copy of a stack runs the original's build by its ID, so the copy's own tag does not exist. */
+/**
+ * Returns a name under which the engine has the service's image. The copy of a stack runs the original's build by its
+ * ID, so the copy's own tag does not exist.
+ */
 function nameLocalImage({ index, images }: EvaluatedStack, { name, image }: DesiredService): string {
   const pin = images.pins[name];
   return (pin && !findObservedImage(index, image) && findPinnedImage(index, pin)?.id) || image;

@@ -129,7 +129,8 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
 
 /**
  * Resuming an update whose tasks still fail takes another healthy replica down, so a commit that changes other services
- * must not do it. A retry of the same desired state is the operator's decision, or follows the proof of the new tasks.
+ * must not do it. A retry of the same desired state may: either the operator asked for it, or the new tasks have stayed
+ * up.
  */
 function mustStayPaused(
   { store, clock }: Dependencies,

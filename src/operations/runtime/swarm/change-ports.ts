@@ -1,4 +1,5 @@
-// Changes the ingress ports of a service while none of its tasks runs, because the mesh cannot serve two lists of them.
+// Changes the ingress ports of a service while none of its tasks runs, because Swarm's routing mesh cannot serve two
+// different port lists for one service.
 import type { ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
 import { toStoppedSpec } from '../../../core/swarm/stopped.ts';
 import type { Dependencies } from '../../dependencies.ts';

@@ -1,4 +1,4 @@
-// Records the updates that a deploy sends to the Swarm, and sees those through that Swarm pauses.
+// Records the service updates that a deploy sends to Swarm, and continues those that Swarm pauses.
 import type { Health } from '../../../core/status/health.ts';
 import { toSentUpdate } from '../../../core/swarm/halted-updates.ts';
 import { assessSwarmHealth } from '../../../core/swarm/health.ts';
@@ -11,7 +11,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { RunContext } from '../stack-runtime.ts';
 import { updateService } from './update-service.ts';
 
-/** Without this record, a rollback during a crash would look like an update that was never sent. */
+/** Without this record, an update that Swarm rolled back while Windlass was down would look as if it was never sent. */
 export function recordSentUpdate(
   { store }: Dependencies,
   stack: EvaluatedStack,
@@ -30,7 +30,10 @@ export function countContinuation({ store }: Dependencies, stack: EvaluatedStack
   store.putAttempt({ ...attempt, continuations: { ...continuations, [key]: (continuations?.[key] ?? 0) + 1 } });
 }
 
-/** Returns whether it has continued any. Swarm does so when it gets the same spec again. */
+/**
+ * Continues the paused updates whose new tasks have stayed up, by sending Swarm the same spec again. Returns whether
+ * there were any.
+ */
 export async function continuePausedUpdates(
   deps: Dependencies,
   stack: EvaluatedStack,
@@ -49,8 +52,8 @@ export async function continuePausedUpdates(
 }
 
 /**
- * A pause does not fail a deploy at once if that changes several services, because the new task may only have missed one
- * of the others.
+ * Returns the stack's health during a deploy. If the deploy changes several services, a paused update does not fail it
+ * at once, because the new task may have failed only for lack of one of the others.
  */
 export function assessRollout({ store }: Dependencies, stack: EvaluatedStack): Health {
   const { health, applied, index } = stack;

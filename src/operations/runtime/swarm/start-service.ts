@@ -12,7 +12,10 @@ import type { Availability, RunContext } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
 import { assertWritersReachable, stopLeavingWriters } from './leaving-writers.ts';
 
-/** A task may find no node only until the one before it has released a port or its reservations. */
+/**
+ * How long a task may find no node before its service counts as down. The task before it may still have to release a
+ * port or its reservations.
+ */
 const PLACEMENT_MS = 15_000;
 
 export function assessAvailability({ index, resolved }: EvaluatedStack, key: string): Availability {
@@ -35,7 +38,9 @@ export function assessAvailability({ index, resolved }: EvaluatedStack, key: str
   return state === 'waiting' ? 'starting' : 'down';
 }
 
-/** A service whose data it takes over is removed first, or stopped if it stays in the stack. */
+/**
+ * Starts one service. Any other service whose data it takes over is removed first, or stopped if it stays in the stack.
+ */
 export async function startService(
   deps: Dependencies,
   stack: EvaluatedStack,

@@ -108,7 +108,10 @@ function buildOwnerJob(
   return withPlatforms(job, getPlatforms(users[0]!));
 }
 
-/** Returns whether its search found a file. The job is idempotent, so one that a crash left behind is replaced. */
+/**
+ * Returns whether the job found a file that still has the former owner. The job is idempotent, so one that a crash left
+ * behind is replaced.
+ */
 async function runJob(
   { swarm, clock, settings }: Dependencies,
   spec: ServiceSpec,
