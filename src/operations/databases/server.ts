@@ -326,7 +326,7 @@ done`;
         const reason =
           exitCode === 127
             ? 'its image lacks a tool for this kind of database'
-            : `its tools exited with code ${exitCode}`;
+            : `the database client in its container exited with code ${exitCode}`;
         throw this.#createFault(command, reason, explain?.(errors) ?? errors, { exitCode });
       }
     } finally {
