@@ -189,10 +189,12 @@ it('keeps the data of a stack that is added later in the checkout, and backs it 
     `git clone -q git@git.example.org:fleet.git elsewhere; cd elsewhere
     mkdir notes; cp /opt/notes.yaml notes/compose.yaml
     git add notes; git commit -qm "Add the notes"; git push -q
-    sudo windlass reconcile --all --wait`,
+    sudo windlass reconcile --all`,
     { user: 'anna' },
   );
-  await host.run('sudo windlass wait notes --timeout 3m; git pull -q; echo milk | sudo tee notes/data/list', ANNA);
+  // The restored Gitea is still held, and so not Ready. A wait for all stacks would fail.
+  await host.run('windlass wait notes --revision head --timeout 3m');
+  await host.run('git pull -q; echo milk | sudo tee notes/data/list', ANNA);
   expect(await host.run('curl -fsS 127.0.0.1:8081/list')).toBe('milk');
   // The stack has the fleet's schedule, whose first backup `setup` takes at once.
   await host.run('sudo windlass setup --yes', ANNA);
