@@ -2,11 +2,18 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { run, spawnStream } from '../../src/adapters/process/run.ts';
+import { openExternalRepositories } from '../../src/adapters/restic/in-store/external-folder.ts';
+import { indexLeftoverPacks } from '../../src/adapters/restic/in-store/index-packs.ts';
+import { ResticRepository } from '../../src/adapters/restic/repository.ts';
+import { openFolderFiles } from '../../src/adapters/restic/repository-files.ts';
+import { RepositoryKey } from '../../src/adapters/restic/repository-key.ts';
 import { openArchiveStore } from '../../src/bootstrap/archive-store.ts';
+import { sha256Hex } from '../../src/core/archive/canonical-json.ts';
 import { type ArchiveStoreConfig, parseStoreLocation } from '../../src/core/archive/store-config.ts';
 import { copyArchive } from '../../src/operations/archive/copy-archive.ts';
 import type { ArchiveStore } from '../../src/ports/archive-store.ts';
@@ -14,7 +21,7 @@ import { generateAgeKey } from '../adapters/archive/encryption/encryption-fixtur
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3/s3-double.ts';
 import { PASSWORD, SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { openWatchedStore } from '../adapters/restic/crashing-store.ts';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
+import { ensureRestic, makeWorld } from '../adapters/restic/real-restic.ts';
 import {
   backUpFolder,
   flipByte,
@@ -23,10 +30,12 @@ import {
   putManifest,
   readArchivedFile,
   signal,
+  takeSnapshot,
 } from '../adapters/restic/store-fixture.ts';
 
 const TIMEOUT = { timeout: 900_000 };
 const MIB = 1024 * 1024;
+const programs = { run, spawnStream };
 const CRASHING_STORE = join(import.meta.dirname, '../adapters/restic/crashing-store.ts');
 
 beforeAll(ensureRestic, TIMEOUT.timeout);
@@ -134,12 +143,66 @@ it('repairs the repository before the next backup, which then inherits no damage
   expect((await store.verify(first.id)).wrong).toEqual([]);
 });
 
+it.each([
+  { holds: "the operator's own snapshot", isRepaired: false },
+  { holds: 'only our snapshots', isRepaired: true },
+])('repairs a folder of `archives.restic` that holds $holds: $isRepaired', TIMEOUT, async ({ isRepaired }) => {
+  const { dir, addFile } = setUp();
+  const world = makeWorld();
+  onTestFinished(() => world.dispose());
+  const { repository: path, passwordFile } = world;
+  const shared = { programs, cacheDirectory: null, directory: join(dir, 'external') };
+  const repository = new ResticRepository({ ...shared, repository: path, passwordFile, redactor: { add() {} } });
+  const external = openExternalRepositories(
+    { path, passwordFile, repository },
+    { ...shared, freeBytes: async () => null },
+  );
+  if (!isRepaired) world.restic('backup', passwordFile);
+  addFile('photo', MIB);
+  const writer = await external.open('sso', signal);
+  const payload = await takeSnapshot(writer, dir);
+  await writer.close();
+  const [pack = ''] = listFiles(path);
+  flipByte(pack);
+  await expect(external.verify(payload, 'full')).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+  await (await external.open('sso', signal)).close();
+  expect(existsSync(pack)).toBe(!isRepaired);
+});
+
+it('does not index the packs that another prune is about to delete', TIMEOUT, async () => {
+  const { dir, store, repository } = setUp();
+  await backUpFolder(store, dir);
+  rmSync(join(repository, 'index'), { recursive: true });
+  const files = openFolderFiles(repository);
+  const lock = (await RepositoryKey.open(files)).seal({ time: new Date().toISOString(), exclusive: true });
+  await files.write(`locks/${sha256Hex(lock)}`, lock);
+  const indexing = indexLeftoverPacks({ programs, cacheDirectory: null, files }, signal);
+  await expect(indexing).rejects.toMatchObject({ code: 'REPOSITORY_LOCKED' });
+  expect(await files.list('index/')).toEqual([]);
+});
+
+it('frees a disk that a first backup has filled', TIMEOUT, async () => {
+  const { dir, store, addFile, repository } = setUp();
+  mkdirSync(join(dir, 'store'), { recursive: true });
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', join(dir, 'store')]);
+  onTestFinished(() => void execFileSync('umount', ['--lazy', join(dir, 'store')]));
+  const older = await backUpFolder(store, dir, 'other');
+  addFile('photos', 60 * MIB);
+  await expect(backUpFolder(store, dir)).rejects.toThrow();
+  await store.collect();
+  expect(measureFolder(repository)).toBeLessThan(MIB);
+  expect((await store.verify(older.id)).wrong).toEqual([]);
+});
+
 it('checks a large snapshot by its packs, and not at all before a restore', TIMEOUT, async () => {
   const { dir, store, addFile, repository } = setUp();
   addFile('photo', MIB);
   const { payload } = await backUpFolder(store, dir);
   const id = await putManifest(store, [{ ...payload, entries: { ...payload.entries, count: 100_000 } }]);
   expect((await store.verify(id)).wrong).toEqual([]);
+  vi.stubEnv('PATH', dir);
+  const withoutRestic = store.verify(id, signal, 'quick').finally(() => vi.unstubAllEnvs());
+  await expect(withoutRestic).rejects.toMatchObject({ code: 'RESTIC_UNFIT' });
   flipByte(listFiles(repository)[0]!);
   expect(await store.verify(id, signal, 'quick')).toMatchObject({ sampled: true, wrong: [] });
   expect((await store.verify(id)).wrong).toMatchObject([{ what: 'damaged' }]);

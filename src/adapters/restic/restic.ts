@@ -20,7 +20,8 @@ import {
 } from './output.ts';
 
 const MIN_RESTIC_VERSION = [0, 18] as const;
-const TAG = 'windlass';
+/** Every snapshot that Windlass makes has this tag. */
+export const OWN_TAG = 'windlass';
 const CALL_TIMEOUT_MS = 120_000;
 const STALL_TIMEOUT_MS = 300_000;
 const STDERR_POLL_MS = 500;
@@ -30,6 +31,7 @@ const PRUNE_TIMEOUT_MS = 6 * 3600_000;
 const COPY_TIMEOUT_MS = 7 * 86_400_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
+const MAX_REPACK_BYTES = 2 * 1024 ** 3;
 const MAX_LOCKS = 50;
 const FORGET_BATCH_SIZE = 100;
 const ID = /^[0-9a-f]{64}$/;
@@ -183,7 +185,7 @@ export class Restic {
 
   /** Lists the snapshots that any Windlass controller created. */
   async listSnapshots(signal: AbortSignal | undefined): Promise<readonly ResticSnapshot[]> {
-    const result = await this.#run(['snapshots', '--json', '--no-lock', '--tag', TAG], signal);
+    const result = await this.#run(['snapshots', '--json', '--no-lock', '--tag', OWN_TAG], signal);
     const list = this.#parseResult(result, 'cannot list restic snapshots');
     if (!Array.isArray(list)) throw this.#unexpectedOutputFault('the snapshot list is not an array');
     return list.map((snapshot: unknown) => this.#parseSnapshot(getField(snapshot, 'id'), snapshot));
@@ -211,9 +213,9 @@ export class Restic {
     },
   ): Promise<string> {
     const { signal } = options;
-    const tags = [TAG, ...options.tags].join(',');
+    const tags = [OWN_TAG, ...options.tags].join(',');
     const child = await this.#spawn(
-      ['backup', '--stdin', '--stdin-filename', STREAM_FILE, '--host', TAG, '--tag', tags, '--json', '--quiet'],
+      ['backup', '--stdin', '--stdin-filename', STREAM_FILE, '--host', OWN_TAG, '--tag', tags, '--json', '--quiet'],
       signal,
       options.onStart,
     );
@@ -322,9 +324,13 @@ export class Restic {
     }
   }
 
-  /** Removes unreferenced data. Repacking is limited per call, so some space is freed only by a later prune. */
-  async prune({ onStart, signal }: RemovalOptions): Promise<void> {
-    const args = ['prune', '--quiet', '--max-repack-size', '2G'];
+  /**
+   * Removes unreferenced data. Repacking is limited per call, so some space is freed only by a later prune. It uses at
+   * most half of `freeBytes`, because restic writes the new packs before it deletes any old one.
+   */
+  async prune({ onStart, signal }: RemovalOptions, freeBytes: number | null = null): Promise<void> {
+    const repackBytes = Math.min(MAX_REPACK_BYTES, Math.floor((freeBytes ?? Number.POSITIVE_INFINITY) / 2));
+    const args = ['prune', '--quiet', '--max-repack-size', String(repackBytes)];
     const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS, onStart });
     this.#assertSuccess(result, 'cannot prune the restic repository');
   }

@@ -174,10 +174,12 @@ export class ArchiveCatalog {
    */
   async verify(id: string, signal: AbortSignal, isFull = false): Promise<ArchiveIntegrity> {
     await this.show(id);
-    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica, isFull);
-    if (verification.wrong.length > 0) return verification;
     const { state, clock } = this.#deps;
     const verifiedIds = [id, ...(await this.#listGroupMembers(id))];
+    // A sample of a group must not clear the mark of a damaged member.
+    const readsAll = isFull || verifiedIds.some((member) => findDamage(state, member, this.#replica) !== null);
+    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica, readsAll);
+    if (verification.wrong.length > 0) return verification;
     for (const verifiedId of verifiedIds) {
       const parsed = readManifest((await this.#archiveStore.manifest(verifiedId)).bytes);
       if (parsed.kind === 'archive')

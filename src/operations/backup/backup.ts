@@ -5,6 +5,7 @@ import { describeEmptiedData } from '../../core/archive/lost-data.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, findBackupGaps, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { raceAbort } from '../../core/async/race.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listScaledServices } from '../../core/hook/running-hooks.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -101,7 +102,13 @@ export async function backup(parent: OperationContext, stack: string, options: B
       const owner = { stack, operation: 'backup' } as const;
       throw withRemarks(fault, await endPostPhase(ctx, owner, { note: options.note, ended: run.addHook }));
     }),
-  );
+  ).catch(async (error: unknown) => {
+    const { archives } = ctx.deps;
+    // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
+    if (archives && error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE')
+      await raceAbort(getMainStore(archives).collect(), options.signal).catch(() => {});
+    throw error;
+  });
 }
 
 const runsHooks = ({ obstacle }: BackupSubject, { isNested }: BackupOptions): boolean =>

@@ -29,7 +29,7 @@ export async function confirmResticPayloads(
         {
           data: {
             cure:
-              payload.restic.node !== undefined
+              payload.restic.node !== undefined && !payload.restic.external
                 ? 'back up again while no other backup of that node runs, which repairs the repository first'
                 : 'run `restic check --read-data`, make the repairs that it names, and back up again',
           },

@@ -1,6 +1,6 @@
 // Tests backups to a restic repository, using the simulator and a fake repository.
 import { createHash } from 'node:crypto';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { withRepository } from '../../../src/adapters/archive/with-repository.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -194,11 +194,14 @@ describe('a backup into a repository', () => {
     'restarts the service, closes the repository and lists no archive if %s fails',
     async (stage) => {
       const { sim, archives, repository, run, state } = await setUp();
+      const collect = vi.spyOn(repository, 'collect');
       if (stage === 'writing') repository.breaks = new Fault('ARCHIVE_NO_SPACE', 'full');
       else archives.broken.set('shop_data', new Fault('PAYLOAD_CHANGED', 'rows.txt changed'));
       expect(await codeOf(run())).toBe(stage === 'writing' ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_CHANGED');
       expect(state()).toBe('running');
       expect(repository.calls.at(-1)).toBe('close running');
+      // Only a full store is pruned at once. Otherwise the next backup reuses what was uploaded.
+      expect(collect).toHaveBeenCalledTimes(stage === 'writing' ? 1 : 0);
       expect(await new ArchiveCatalog(sim.deps).list()).toEqual([]);
       repository.breaks = null;
       archives.broken.clear();

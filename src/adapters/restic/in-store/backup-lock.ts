@@ -2,7 +2,7 @@
 // without this one, another controller or a user could prune the packs that the backup has just written.
 import { hostname } from 'node:os';
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
-import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { getField } from '../output.ts';
 import { ID } from '../repository-files.ts';
@@ -47,7 +47,7 @@ export async function holdBackupLock(files: RepositoryFiles, key: RepositoryKey)
 async function assertNotPruned(files: RepositoryFiles, key: RepositoryKey): Promise<void> {
   for (const { name } of await files.list('locks/')) {
     if (!ID.test(name)) continue;
-    const lock = await key.readJson(`locks/${name}`).catch(ignoreFault);
+    const lock = await key.readJson(`locks/${name}`).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     if (getField(lock, 'exclusive') !== true) continue;
     const time = String(getField(lock, 'time'));
     if (!(Date.now() - Date.parse(time) < STALE_MS)) await files.remove(`locks/${name}`).catch(ignoreFault);

@@ -3,17 +3,26 @@ import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
+import { holdBackupLock } from './backup-lock.ts';
 import { openMemoryFiles } from './memory-files.ts';
 
 const INDEXED_PACK = /"id":"([0-9a-f]{64})","blobs"/g;
 
 /**
  * restic sees a repository with only the unindexed packs, so it reads and deletes nothing else. No backup may be
- * running.
+ * running. Throws REPOSITORY_LOCKED while someone else prunes the repository.
  */
 export async function indexLeftoverPacks(options: SessionOptions, signal: AbortSignal): Promise<void> {
+  const key = await RepositoryKey.open(options.files);
+  // A prune takes packs out of the index before it deletes them. If they were indexed again in between, later backups
+  // would rely on data that is gone.
+  const unlock = await holdBackupLock(options.files, key);
+  await indexPacks(options, key, signal).finally(unlock);
+}
+
+async function indexPacks(options: SessionOptions, key: RepositoryKey, signal: AbortSignal): Promise<void> {
   const { files } = options;
-  const packs = await listUnindexedPacks(files, signal);
+  const packs = await listUnindexedPacks(files, key, signal);
   if (packs.length === 0) return;
   const written = new Map<string, Uint8Array>();
   const memory = openMemoryFiles(files.url, written);
@@ -30,8 +39,11 @@ export async function indexLeftoverPacks(options: SessionOptions, signal: AbortS
   for (const [path, bytes] of written) if (path.startsWith('index/')) await files.write(path, bytes);
 }
 
-async function listUnindexedPacks(files: RepositoryFiles, signal: AbortSignal): ReturnType<RepositoryFiles['list']> {
-  const key = await RepositoryKey.open(files);
+async function listUnindexedPacks(
+  files: RepositoryFiles,
+  key: RepositoryKey,
+  signal: AbortSignal,
+): ReturnType<RepositoryFiles['list']> {
   const packs = new Map((await files.list('data/')).flatMap((pack) => (ID.test(pack.name) ? [[pack.name, pack]] : [])));
   for (const { name } of await files.list('index/')) {
     signal.throwIfAborted();

@@ -9,9 +9,9 @@ import { asArchiveFault } from '../../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../../archive/store-lock.ts';
 import { resticCancelledFault } from '../output.ts';
 import { repairRepository } from '../repair-repository.ts';
-import { TEMP_FOLDER } from '../repository-files.ts';
+import { ID, TEMP_FOLDER } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
-import type { ResticSnapshot } from '../restic.ts';
+import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { WRITE_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { createRepository } from './create-repository.ts';
@@ -33,6 +33,8 @@ export interface NodeOptions extends SessionOptions {
   readonly directory: string;
   /** Replaces the default way to create the repository, which sets no password. */
   readonly create: ((signal: AbortSignal) => Promise<void>) | undefined;
+  /** Set in the folder of `archives.restic`, where the operator may keep snapshots of their own. */
+  readonly isExternal: boolean;
 }
 
 export class NodeRepository {
@@ -41,8 +43,10 @@ export class NodeRepository {
   readonly options: SessionOptions;
   readonly #files: RepositoryFiles;
   readonly #createOther: NodeOptions['create'];
+  readonly #isExternal: boolean;
 
-  constructor({ directory, create, ...options }: NodeOptions) {
+  constructor({ directory, create, isExternal, ...options }: NodeOptions) {
+    this.#isExternal = isExternal;
     this.records = new RepositoryRecords(directory);
     this.#createOther = create;
     this.#files = options.files;
@@ -118,10 +122,26 @@ export class NodeRepository {
   async mend(session: StoreSession): Promise<void> {
     const runs = await this.#listUnindexedRuns();
     if (runs.length > 0) await indexLeftoverPacks(this.options, session.signal);
-    if (await this.records.read('flag', 'damaged'))
+    if ((await this.records.read('flag', 'damaged')) && (await this.#mayRepair(session.signal)))
       await repairRepository(session, await this.records.preparePath('damaged-packs'));
     await this.records.delete('flag', 'damaged');
     for (const run of runs) await this.records.put('indexed', run);
+  }
+
+  /**
+   * A repair deletes damaged files, from which their owner might still have saved something. It is therefore left to
+   * the operator if the repository has a snapshot that Windlass did not make, or one that cannot be read to find out.
+   */
+  async #mayRepair(signal: AbortSignal): Promise<boolean> {
+    if (!this.#isExternal) return true;
+    const key = await RepositoryKey.open(this.#files);
+    for (const { name } of await this.#files.list('snapshots/')) {
+      signal.throwIfAborted();
+      if (!ID.test(name)) continue;
+      const snapshot = await key.readSnapshot(name).catch(ignoreCodes('ARCHIVE_DAMAGED'));
+      if (!snapshot?.tags.includes(OWN_TAG)) return false;
+    }
+    return true;
   }
 
   async #listUnindexedRuns(): Promise<readonly string[]> {

@@ -9,6 +9,8 @@ import type { NodeRepository } from './node-repository.ts';
 const WAIT_MS = 3_000;
 /** How long the data of an interrupted first backup is kept for the next attempt. */
 const PROGRESS_KEPT_MS = 14 * 86_400_000;
+/** With less free space than this, that data is deleted instead. */
+const FULL_STORE_BYTES = 1024 ** 3;
 
 export const formatRunTag = (run: string): string => `run=${run}`;
 export const formatStackTag = (stack: string): string => `stack=${stack}`;
@@ -16,8 +18,8 @@ export const formatStackTag = (stack: string): string => `stack=${stack}`;
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
   readonly listReferenced: () => Promise<ReadonlySet<string>>;
-  /** If the store is full, the data of an interrupted first backup is deleted instead of kept for the next attempt. */
-  readonly isStoreFull: () => Promise<boolean>;
+  /** Returns the store's free space, or null if that is unknown. */
+  readonly freeBytes: () => Promise<number | null>;
 }
 
 /** Returns how many snapshots it removed. Every step can be repeated after a crash. */
@@ -61,7 +63,8 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
   // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
   if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
-    await session.runLocking(() => restic.prune({ signal }));
+    const freeBytes = await input.freeBytes();
+    await session.runLocking(() => restic.prune({ signal }, freeBytes));
     for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
     await records.delete('flag', 'unpruned');
   }
@@ -73,7 +76,7 @@ async function listResumableRuns(
   { records }: NodeRepository,
   runs: readonly string[],
   archived: readonly ResticSnapshot[],
-  { isStoreFull }: PruneInput,
+  { freeBytes }: PruneInput,
 ): Promise<ReadonlySet<string>> {
   const tags = new Set(archived.flatMap((snapshot) => snapshot.tags));
   const resumable = new Set<string>();
@@ -84,5 +87,6 @@ async function listResumableRuns(
     if (Date.now() - record.atMs > PROGRESS_KEPT_MS) return new Set();
     resumable.add(run);
   }
-  return resumable.size > 0 && (await isStoreFull()) ? new Set() : resumable;
+  if (resumable.size === 0) return resumable;
+  return ((await freeBytes()) ?? FULL_STORE_BYTES) < FULL_STORE_BYTES ? new Set() : resumable;
 }

@@ -31,8 +31,6 @@ import { listTree, scanTree } from './read-tree.ts';
 import { RepositoryRecords } from './repository-records.ts';
 import { verifySnapshot } from './verify-snapshot.ts';
 
-const FULL_STORE_BYTES = 1024 ** 3;
-
 export interface StoreRepositoriesOptions extends Omit<SessionOptions, 'files'> {
   openFiles(node: string): RepositoryFiles;
   /** Returns a node's repository as restic's `-r` takes it, or null if its files are encrypted with age. */
@@ -66,6 +64,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
       files: openFiles(node),
       directory: join(directory, node),
       create: external && ((signal) => external.create(node, signal)),
+      isExternal: external !== undefined,
     });
   };
 
@@ -115,13 +114,12 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
 
   async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
     const { directory, freeBytes } = this.#options;
-    const isStoreFull = async (): Promise<boolean> => ((await freeBytes()) ?? FULL_STORE_BYTES) < FULL_STORE_BYTES;
     let count = 0;
     const errors: unknown[] = [];
     // A damaged repository must not keep the others from being pruned.
     for (const node of (await readdir(directory).catch(nullIfMissing)) ?? [])
       try {
-        count += await pruneRepository(this.#getRepository(node), { listReferenced, isStoreFull });
+        count += await pruneRepository(this.#getRepository(node), { listReferenced, freeBytes });
       } catch (error) {
         errors.push(error);
       }

@@ -33,7 +33,9 @@ export async function verifySnapshot(
   const isLarge = blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES;
   // While the repository is known to be damaged, a sample proves nothing.
   if (isLarge && !(await records.read('flag', 'damaged'))) {
-    if (depth === 'quick') return { sizeBytes: 0, isSample: true };
+    // Opening a session checks the restic program, so that a restore waits for a missing one instead of failing.
+    if (depth === 'quick')
+      return await StoreSession.use(options, signal, async () => ({ sizeBytes: 0, isSample: true }));
     const storedBytes = (await options.files.list('data/')).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     const sampleBytes = Math.max(MIN_SAMPLE_BYTES, blob.sizeBytes * SAMPLE_SHARE);
     const parts = depth === 'full' ? 1 : Math.min(MAX_PARTS, Math.ceil(storedBytes / sampleBytes) || 1);

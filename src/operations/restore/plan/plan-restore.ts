@@ -105,8 +105,9 @@ export async function planRestore(
   const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
   const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
   assertSpace(earlyNeeds);
-  const readsData = !deps.settings.plansQuickly || findDamage(state, id) !== null;
-  const verified = readsData ? await archives.store.verify(id, signal, 'quick') : null;
+  const isDamaged = findDamage(state, id) !== null;
+  const readsData = !deps.settings.plansQuickly || isDamaged;
+  const verified = readsData ? await archives.store.verify(id, signal, isDamaged ? 'full' : 'quick') : null;
   if (verified && verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.
