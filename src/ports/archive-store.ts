@@ -57,6 +57,9 @@ export interface ArchiveIntegrity {
   }[];
 }
 
+/** Receives how much of one blob or snapshot has been read. The total is null if it is unknown. */
+export type OnBlobBytes = (digest: string, doneBytes: number, totalBytes: number | null) => void;
+
 /**
  * Each instance is one writer. Concurrent backups need one each, or one could release a blob that the other needs.
  * Every method throws ARCHIVE_FAILED on an I/O error, CANCELLED when aborted, and ARCHIVE_INVALID for an ID or digest
@@ -106,7 +109,7 @@ export interface ArchiveStore {
    * Reads and checks every blob, and by default a sample of each large snapshot. Throws ARCHIVE_MISSING or
    * ARCHIVE_DAMAGED only for the manifest itself.
    */
-  verify(id: string, signal?: AbortSignal, depth?: VerificationDepth): Promise<ArchiveIntegrity>;
+  verify(id: string, signal?: AbortSignal, depth?: VerificationDepth, onBytes?: OnBlobBytes): Promise<ArchiveIntegrity>;
   /** Returns the free space, or null if it is unknown. */
   freeBytes(): Promise<number | null>;
   /** Releases all blobs of this writer that no manifest references. The store remains usable. */

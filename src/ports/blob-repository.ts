@@ -42,6 +42,9 @@ export interface SnapshotCheck {
  */
 export type VerificationDepth = 'quick' | 'sample' | 'full';
 
+/** Receives how much has been read or sent so far. The total is null if it is unknown. */
+export type OnBytes = (doneBytes: number, totalBytes: number | null) => void;
+
 /**
  * Reads the snapshots in the repositories inside a store. A `path` is relative to the volume or folder, whose root is
  * ''.
@@ -56,7 +59,12 @@ export interface TreeReader {
   list(payload: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry>;
   /** Presents the entries at and below `path` with their content. */
   scan(payload: PayloadRecord, path: string, visitor: EntryVisitor, signal: AbortSignal): Promise<void>;
-  verify(payload: PayloadRecord, depth: VerificationDepth, signal?: AbortSignal): Promise<SnapshotCheck>;
+  verify(
+    payload: PayloadRecord,
+    depth: VerificationDepth,
+    signal?: AbortSignal,
+    onBytes?: OnBytes,
+  ): Promise<SnapshotCheck>;
 }
 
 export type SnapshotSource = Pick<TreeReader, 'withTree'> & Partial<Pick<TreeReader, 'verify'>>;
@@ -75,6 +83,7 @@ export interface NodeRepositories extends Pick<BlobRepository, 'read'> {
       readonly stack: string;
       readonly repair: boolean;
       readonly signal: AbortSignal;
+      readonly onBytes?: OnBytes | undefined;
     },
   ): Promise<CopiedSnapshots>;
 }

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
@@ -41,8 +41,9 @@ const open = (name: string): ArchiveStore =>
   openArchiveStore({ kind: 'dir', directory: join(dir, name) }, { stateDir: join(dir, 'state') } as never).store;
 const [main, replica] = [open('main'), open('replica')];
 const repositoryOf = (store: string): string => join(dir, store, 'restic-nodes/local');
+const report = vi.fn();
 const copy = (id: string, from: ArchiveStore, to: ArchiveStore, repair = false) =>
-  copyArchive(id, { from, to, repair, check: () => '', sleep: async () => {}, signal });
+  copyArchive(id, { from, to, repair, report, check: () => '', sleep: async () => {}, signal });
 let first: TreeArchive;
 let second: TreeArchive;
 
@@ -102,14 +103,17 @@ it('extracts hard links, holes and odd names, and leaves out pipes and setuid bi
 
 it('sends a replica only what has changed, and reads from it what the main store has lost', TIMEOUT, async () => {
   expect((await copy(first.id, main, replica)).sizeBytes).toBeGreaterThan(2 * MIB);
+  expect(report).toHaveBeenCalledWith(expect.any(String), expect.any(Number), first.payload.blob.sizeBytes);
   expect((await copy(second.id, main, replica)).sizeBytes).toBeLessThan(MIB / 4);
   fs.renameSync(repositoryOf('main'), join(dir, 'away'));
   const both = withReplicas(main, [{ name: 'offsite', store: replica }]);
-  const [alone, combined] = [await main.verify(first.id), await both.verify(first.id)];
+  const onBytes = vi.fn();
+  const [alone, combined] = [await main.verify(first.id), await both.verify(first.id, signal, 'sample', onBytes)];
   const content = await readArchivedFile(both, first, 'album [1]/photo');
   fs.renameSync(join(dir, 'away'), repositoryOf('main'));
   expect(alone.wrong).toMatchObject([{ what: 'missing' }]);
   expect(combined.wrong).toEqual([]);
+  expect(onBytes).toHaveBeenLastCalledWith(first.payload.blob.digest, expect.any(Number), first.payload.blob.sizeBytes);
   expect(content.equals(photo)).toBe(true);
 });
 

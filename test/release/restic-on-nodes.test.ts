@@ -97,7 +97,7 @@ it('sends only the changes, and drills the result on the node', TIMEOUT, async (
   await windlass('backup', STACK);
   expect(measurePacks() - before).toBeGreaterThan(MIB);
   expect(measurePacks() - before).toBeLessThan(1.2 * MIB);
-  await windlass('drill', STACK);
+  await windlass('backups', 'drill', STACK);
   expect(await listHelpers(attic)).toBe('');
 });
 

@@ -35,6 +35,7 @@ export function combineTreeReaders(given: readonly (TreeReader | undefined)[]): 
     },
     scan: async (payload, path, visitor, signal) =>
       (await choose(payload, signal)).scan(payload, path, visitor, signal),
-    verify: async (payload, depth, signal) => (await choose(payload, signal)).verify(payload, depth, signal),
+    verify: async (payload, depth, signal, onBytes) =>
+      (await choose(payload, signal)).verify(payload, depth, signal, onBytes),
   };
 }

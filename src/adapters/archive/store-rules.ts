@@ -13,7 +13,13 @@ import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  OnBlobBytes,
+  StoredManifest,
+} from '../../ports/archive-store.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
@@ -145,7 +151,12 @@ export async function listArchivePayloads(
 }
 
 /** Reads every blob of an archive, or of a group's members. */
-export async function verifyArchive(store: ArchiveStore, id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+export async function verifyArchive(
+  store: ArchiveStore,
+  id: string,
+  signal?: AbortSignal,
+  onBytes?: OnBlobBytes,
+): Promise<ArchiveIntegrity> {
   const read = async (archive: string): Promise<ParsedManifest> => readManifest((await store.manifest(archive)).bytes);
   const parsed = await read(id);
   const problems: VerificationProblem[] = [];
@@ -162,6 +173,7 @@ export async function verifyArchive(store: ArchiveStore, id: string, signal?: Ab
       let actualBytes = 0;
       for await (const chunk of store.readBlob(digest, signal)) {
         actualBytes += chunk.length;
+        onBytes?.(digest, actualBytes, expected);
         collectBuffers(chunk.length);
       }
       sizeBytes += actualBytes;

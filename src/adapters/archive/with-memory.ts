@@ -70,8 +70,8 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     memory.markBlob(digest, false);
   }
 
-  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
-    const integrity = await store.verify(id, signal).catch(rethrow);
+  async function verify(...query: Parameters<ArchiveStore['verify']>): Promise<ArchiveIntegrity> {
+    const integrity = await store.verify(...query).catch(rethrow);
     if (integrity.wrong.length > 0) await assertPresent();
     for (const { kind, what, digest } of integrity.wrong)
       if (kind === 'blob' && what === 'damaged') memory.markBlob(digest, true);

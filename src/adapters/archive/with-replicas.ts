@@ -3,7 +3,6 @@
 import { Fault } from '../../core/fault.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
-import type { VerificationDepth } from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
 import { listArchivePayloads } from './store-rules.ts';
 
@@ -36,16 +35,14 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
 
   /** Verifies on the replicas whatever the primary store reports as missing. */
   async function verify(
-    id: string,
-    signal?: AbortSignal,
-    depth: VerificationDepth = 'sample',
+    ...[id, signal, depth = 'sample', onBytes]: Parameters<ArchiveStore['verify']>
   ): Promise<ArchiveIntegrity> {
     let primary: ArchiveIntegrity;
     try {
-      primary = await store.verify(id, signal, depth);
+      primary = await store.verify(id, signal, depth, onBytes);
     } catch (primaryError) {
       if (!isAbsent(primaryError)) throw primaryError;
-      return await tryReplicas(primaryError, (replica) => replica.verify(id, signal, depth));
+      return await tryReplicas(primaryError, (replica) => replica.verify(id, signal, depth, onBytes));
     }
     const problems: ArchiveIntegrity['wrong'][number][] = [];
     let { blobs, sizeBytes, sampled } = primary;
@@ -56,13 +53,13 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
         try {
           const tree = payloads.find(({ format, blob }) => format === 'restic' && blob.digest === problem.digest);
           if (tree && trees) {
-            const check = await trees.verify(tree, depth, signal);
+            const check = await trees.verify(tree, depth, signal, (...bytes) => onBytes?.(problem.digest, ...bytes));
             sizeBytes += check.sizeBytes;
             if (check.isSample) sampled = true;
           } else if (problem.kind === 'blob')
             for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
           else {
-            const member = await verify(problem.digest, signal, depth);
+            const member = await verify(problem.digest, signal, depth, onBytes);
             blobs += member.blobs;
             sampled ??= member.sampled;
             sizeBytes += member.sizeBytes;

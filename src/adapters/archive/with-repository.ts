@@ -5,7 +5,7 @@ import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.t
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
-import type { SnapshotReader } from '../../ports/blob-repository.ts';
+import type { OnBytes, SnapshotCheck, SnapshotReader, VerificationDepth } from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
 import { listArchivePayloads } from './store-rules.ts';
 
@@ -106,9 +106,25 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     return false;
   }
 
+  async function verifyPayload(
+    payload: PayloadRecord,
+    depth: VerificationDepth,
+    signal: AbortSignal | undefined,
+    onBytes: OnBytes,
+  ): Promise<SnapshotCheck> {
+    if (payload.format === 'restic' && repository?.trees)
+      return await repository.trees.verify(payload, depth, signal, onBytes);
+    let sizeBytes = 0;
+    for await (const chunk of readBlob(payload.blob.digest, signal)) {
+      sizeBytes += chunk.length;
+      onBytes(sizeBytes, payload.blob.sizeBytes);
+    }
+    return { sizeBytes, isSample: false };
+  }
+
   /** Verifies in the repository the blobs that the store reports as missing. */
-  const verify: ArchiveStore['verify'] = async (id, signal, depth = 'sample') => {
-    const verification = await store.verify(id, signal, depth);
+  const verify: ArchiveStore['verify'] = async (id, signal, depth = 'sample', onBytes) => {
+    const verification = await store.verify(id, signal, depth, onBytes);
     if (verification.wrong.length === 0) return verification;
     const payloads = (await listArchivePayloads(store, id)).filter(isOwn);
     const problems: ArchiveIntegrity['wrong'][number][] = [];
@@ -118,10 +134,9 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
       if (problem.kind !== 'blob' || problem.what !== 'missing' || payload === undefined) problems.push(problem);
       else
         try {
-          const check = payload.format === 'restic' ? await repository?.trees?.verify(payload, depth, signal) : null;
-          if (!check) for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
-          sizeBytes += check?.sizeBytes ?? 0;
-          if (check?.isSample) sampled = true;
+          const check = await verifyPayload(payload, depth, signal, (...bytes) => onBytes?.(problem.digest, ...bytes));
+          sizeBytes += check.sizeBytes;
+          if (check.isSample) sampled = true;
         } catch (error) {
           // An unreachable repository is an error, not evidence that the blob is missing.
           if (!isMissing(error) && !isDamaged(error)) throw error;

@@ -12,6 +12,7 @@ import {
   requireReplica,
 } from '../../operations/archive/replicate.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { withTransferMeter } from '../../operations/transfer-meter.ts';
 import type { Call, Detailed } from '../call.ts';
 import { acceptDefaultStore } from './accept.ts';
 
@@ -42,11 +43,11 @@ export interface ReplicaResult extends Partial<ReplicationResult> {
 export async function replicateArchives(
   ctx: OperationContext,
   input: ReplicateInput,
-  { signal, note }: Call,
+  { signal, note, onTransfer }: Call,
 ): Promise<Detailed<readonly ReplicaResult[], readonly ReplicaRun[]>> {
   const ids: string[] = [];
   for (const id of input.ids) ids.push(await new ArchiveCatalog(ctx.deps).find(id));
-  const options = { signal, note, ...(ids.length > 0 ? { ids } : {}) };
+  const options = { signal, note, onTransfer, ...(ids.length > 0 ? { ids } : {}) };
   const replicas = input.to === undefined ? (ctx.deps.archives?.replicas ?? []) : [requireReplica(ctx.deps, input.to)];
   const runs: ReplicaRun[] = [];
   for (const replica of replicas)
@@ -77,13 +78,15 @@ export interface FetchResult extends ArchiveCopyResult {
 export async function fetchArchive(
   ctx: OperationContext,
   input: FetchInput,
-  { signal, note }: Call,
+  { signal, note, onTransfer }: Call,
 ): Promise<FetchResult> {
   const id = await new ArchiveCatalog(ctx.deps, input.from).find(input.id);
   const replica = requireReplica(ctx.deps, input.from);
   await acceptDefaultStore(ctx, note);
   const copied = await new ArchiveCatalog(ctx.deps).withTrustedKey(input.trustKey, (extraKeys) =>
-    fetchFromReplica(ctx.deps, replica, id, signal, extraKeys),
+    withTransferMeter(ctx.deps.clock, { note, onTransfer }, (report) =>
+      fetchFromReplica(ctx.deps, replica, id, signal, extraKeys, report),
+    ),
   );
   return { id, ...copied };
 }

@@ -2,6 +2,7 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { withTransferMeter } from '../../operations/transfer-meter.ts';
 import type { ArchiveIntegrity } from '../../ports/archive-store.ts';
 import type { StreamCall } from '../call.ts';
 import type { StoreInput } from './list.ts';
@@ -17,7 +18,7 @@ export type ArchiveVerification = ArchiveIntegrity | UnreadableArchive;
 export async function verifyArchives(
   ctx: OperationContext,
   { store, ids, isFull }: StoreInput & { readonly ids: readonly string[]; readonly isFull?: boolean },
-  { signal, onItem }: StreamCall<ArchiveVerification>,
+  { signal, note, onTransfer, onItem }: StreamCall<ArchiveVerification>,
 ): Promise<void> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
   const targets: (string | UnreadableArchive)[] = [];
@@ -29,14 +30,11 @@ export async function verifyArchives(
       if (error instanceof Fault && error.code === 'USAGE') throw error;
       targets.push(toUnreadableArchive(error, id, signal));
     }
-  for (const target of targets)
-    onItem(
-      typeof target === 'string'
-        ? await catalog
-            .verify(target, signal, isFull)
-            .catch((error: unknown) => toUnreadableArchive(error, target, signal))
-        : target,
-    );
+  const verify = (id: string): Promise<ArchiveVerification> =>
+    withTransferMeter(ctx.deps.clock, { note, onTransfer }, (report) =>
+      catalog.verify(id, signal, isFull, report),
+    ).catch((error: unknown) => toUnreadableArchive(error, id, signal));
+  for (const target of targets) onItem(typeof target === 'string' ? await verify(target) : target);
 }
 
 /** Rethrows the error after a cancellation, so that the remaining archives are skipped. */

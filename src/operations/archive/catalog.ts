@@ -7,11 +7,12 @@ import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
-import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } from '../../ports/archive-store.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { ReportBytes } from '../transfer-meter.ts';
 import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
 import { getBackupSettings } from './backup-settings.ts';
 import { assertRestorableEntries } from './check-entries.ts';
@@ -172,13 +173,18 @@ export class ArchiveCatalog {
    * Checks every digest and records the result. Throws if the archive is intact but cannot be restored, or if it cannot
    * find out which archives share a damaged blob.
    */
-  async verify(id: string, signal: AbortSignal, isFull = false): Promise<ArchiveIntegrity> {
-    await this.show(id);
+  async verify(id: string, signal: AbortSignal, isFull = false, report?: ReportBytes): Promise<ArchiveIntegrity> {
+    const { read } = await this.show(id);
     const { state, clock } = this.#deps;
     const verifiedIds = [id, ...(await this.#listGroupMembers(id))];
     // A sample of a group must not clear the mark of a damaged member.
     const readsAll = isFull || verifiedIds.some((member) => findDamage(state, member, this.#replica) !== null);
-    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica, readsAll);
+    const payloads = read.kind === 'archive' ? read.manifest.payloads : [];
+    const labels = new Map(payloads.map(({ blob, kind, name }) => [blob.digest, `${kind} ${name}`]));
+    const onBytes: OnBlobBytes = (digest, ...bytes) =>
+      report?.(`verifying ${labels.get(digest) ?? `blob ${digest.slice(0, 12)}`}`, ...bytes);
+    const options = { isFull: readsAll, onBytes };
+    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica, options);
     if (verification.wrong.length > 0) return verification;
     for (const verifiedId of verifiedIds) {
       const parsed = readManifest((await this.#archiveStore.manifest(verifiedId)).bytes);

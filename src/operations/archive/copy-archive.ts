@@ -10,7 +10,8 @@ import { isNodePayload, type NodePayload } from '../../core/archive/payload.ts';
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import type { CopiedSnapshots, SnapshotCopier } from '../../ports/blob-repository.ts';
+import type { CopiedSnapshots, OnBytes, SnapshotCopier } from '../../ports/blob-repository.ts';
+import type { ReportBytes } from '../transfer-meter.ts';
 
 /** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
 const COPY_CONCURRENCY = 3;
@@ -29,6 +30,7 @@ export interface CopyOptions {
    * Verifies existing blobs and replaces damaged or missing ones. By default, existing blobs are assumed to be intact.
    */
   readonly repair?: boolean;
+  readonly report?: ReportBytes | undefined;
 }
 
 export interface ArchiveCopyResult {
@@ -76,10 +78,18 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
       sizeBytes += copied?.sizeBytes ?? 0;
     }
     const queue = toCopy.filter(({ digest }) => !copies.some((copied) => copied?.digests.has(digest)));
+    let [doneBytes, totalBytes] = [0, queue.reduce((sum, blob) => sum + blob.sizeBytes, 0)];
+    const onChunk = (chunkBytes: number): void => {
+      doneBytes += chunkBytes;
+      options.report?.(`copying archive ${id.slice(0, 12)}`, doneBytes, totalBytes);
+    };
     const work = async (): Promise<void> => {
       for (let blob = queue.shift(); blob !== undefined; blob = queue.shift())
         try {
-          if (!(await copyBlob(blob, options, damaged !== null))) continue;
+          if (!(await copyBlob(blob, options, damaged !== null, onChunk))) {
+            totalBytes -= blob.sizeBytes;
+            continue;
+          }
           blobs += 1;
           sizeBytes += blob.sizeBytes;
         } catch (error) {
@@ -105,7 +115,7 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
 async function copyNodePayloads(
   { stack, payloads }: Manifest,
   wanted: readonly BlobRef[],
-  { from: { trees: source }, to, signal, repair = false }: CopyOptions,
+  { from: { trees: source }, to, signal, repair = false, report }: CopyOptions,
 ): Promise<CopiedSnapshots | null> {
   if (!source || !to.repositories) return null;
   const selected: NodePayload[] = [];
@@ -115,17 +125,30 @@ async function copyNodePayloads(
     if (format === 'restic' || ((await source.locate(restic, signal)) && !(await to.hasBlob(blob.digest))))
       selected.push(payload);
   }
-  return selected.length === 0 ? null : await to.repositories.copyFrom(selected, { source, stack, repair, signal });
+  if (selected.length === 0) return null;
+  const onBytes: OnBytes = (...bytes) => report?.(`copying the snapshots of ${stack}`, ...bytes);
+  return await to.repositories.copyFrom(selected, { source, stack, repair, signal, onBytes });
 }
 
 /** Returns false if the destination already had the blob. */
-async function copyBlob(blob: BlobRef, options: CopyOptions, isDamaged: boolean): Promise<boolean> {
+async function copyBlob(
+  blob: BlobRef,
+  options: CopyOptions,
+  isDamaged: boolean,
+  onChunk: (sizeBytes: number) => void,
+): Promise<boolean> {
   const { from, to, sleep, signal } = options;
+  async function* read(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of from.readBlob(blob.digest, signal)) {
+      onChunk(chunk.length);
+      yield chunk;
+    }
+  }
   for (let attempt = 1; ; attempt++)
     try {
       if (!isDamaged && (await to.hasBlob(blob.digest, blob.sizeBytes)))
         if (options.repair !== true || (await isBlobIntact(blob, options))) return false;
-      await to.putBlob(from.readBlob(blob.digest, signal), signal, blob);
+      await to.putBlob(read(), signal, blob);
       return true;
     } catch (error) {
       if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_UNREACHABLE' || attempt >= MAX_BLOB_ATTEMPTS) throw error;

@@ -12,6 +12,7 @@ import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
 import { listSkippedCopies, updateSkippedCopies } from './replica-retention.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
@@ -69,9 +70,8 @@ export interface ReplicationResult extends ArchiveCopyResult {
   readonly failures: readonly { readonly id: string; readonly code: string; readonly message: string }[];
 }
 
-export interface ReplicateOptions {
+export interface ReplicateOptions extends TransferListeners {
   readonly signal: AbortSignal;
-  readonly note?: (line: string) => void;
   /** Copies and repairs only these archives, which may be safety archives. The default is what the replica would keep. */
   readonly ids?: readonly string[];
 }
@@ -140,7 +140,13 @@ export async function replicate(
     const repair = options.ids !== undefined || isCopyDamaged(id);
     if (!replicaIds.has(id) || repair)
       try {
-        const result = await copyArchive(id, { from, to: replica.store, copySnapshots, check, sleep, signal, repair });
+        const copy = { from, to: replica.store, copySnapshots, check, sleep, signal, repair };
+        const result = await withTransferMeter(clock, options, (report) =>
+          copyArchive(id, {
+            ...copy,
+            report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
+          }),
+        );
         if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
         sum.blobs += result.blobs;
         sum.sizeBytes += result.sizeBytes;
@@ -245,6 +251,7 @@ export async function fetchFromReplica(
   id: string,
   signal: AbortSignal,
   extraKeys: readonly string[] = [],
+  report?: ReportBytes,
 ): Promise<ArchiveCopyResult> {
   const { archives, clock } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
@@ -256,6 +263,7 @@ export async function fetchFromReplica(
     sleep: (ms, sleepSignal) => clock.sleep(ms, sleepSignal),
     signal,
     repair: true,
+    report,
   });
   const parsed = readManifest((await to.manifest(id)).bytes);
   const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];

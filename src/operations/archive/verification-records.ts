@@ -2,7 +2,7 @@
 // of a good one, and replication repairs it. Throughout, `replica` is undefined for the main store.
 import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
+import type { ArchiveIntegrity, ArchiveStore, OnBlobBytes } from '../../ports/archive-store.ts';
 import type { State } from '../../state/state.ts';
 import { toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -33,11 +33,11 @@ export async function verifyAndRecord(
   id: string,
   signal: AbortSignal,
   replica?: string,
-  isFull = false,
+  { isFull = false, onBytes }: { readonly isFull?: boolean; readonly onBytes?: OnBlobBytes } = {},
 ): Promise<ArchiveIntegrity> {
   // Verify a damaged archive in full, because a sample could miss the damage and then clear the archive's mark.
   const depth = isFull || findDamage(state, id, replica) !== null ? 'full' : 'sample';
-  const integrity = await store.verify(id, signal, depth);
+  const integrity = await store.verify(id, signal, depth, onBytes);
   if (integrity.wrong.length === 0) clearDamage(state, id, replica);
   else await markAffectedArchives(state, store, id, integrity.wrong, clock.nowMs(), replica);
   return integrity;

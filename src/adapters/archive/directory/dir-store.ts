@@ -229,8 +229,8 @@ export class DirStore implements ArchiveStore {
     });
   }
 
-  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
-    return verifyArchive(this, id, signal);
+  verify(...[id, signal, _depth, onBytes]: Parameters<ArchiveStore['verify']>): Promise<ArchiveIntegrity> {
+    return verifyArchive(this, id, signal, onBytes);
   }
 
   async freeBytes(): Promise<number | null> {

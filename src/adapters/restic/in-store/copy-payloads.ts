@@ -2,12 +2,14 @@
 import { randomBytes } from 'node:crypto';
 import type { NodePayload } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
-import type { CopiedSnapshots, SnapshotSource } from '../../../ports/blob-repository.ts';
+import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
 import { COLLECT_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
+import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
+import { formatStackTag } from './prune-repository.ts';
 
 export interface CopyInput {
   readonly source: SnapshotSource;
@@ -15,6 +17,7 @@ export interface CopyInput {
   /** Reads the copies back, and replaces what is damaged. */
   readonly repair: boolean;
   readonly signal: AbortSignal;
+  readonly onBytes?: OnBytes | undefined;
   /** Reads all of a copy. Throws ARCHIVE_DAMAGED. */
   readonly verify: (payload: NodePayload) => Promise<unknown>;
 }
@@ -74,16 +77,20 @@ async function copyTrees(
   repository: NodeRepository,
   payloads: readonly NodePayload[],
   trees: readonly StoredTree[],
-  { stack, signal }: CopyInput,
+  { stack, signal, onBytes }: CopyInput,
 ): Promise<number> {
   const { records, options } = repository;
   await records.put('running', randomBytes(16).toString('hex'), stack);
   // Each snapshot counts as unneeded until a manifest names it, so that the next prune cleans up after a failed copy.
   for (const { restic } of payloads) await records.put('unneeded', restic.snapshot);
+  // Only restic knows how much has changed since an earlier copy, so the total is known for a stack's first one alone.
+  const isFirst = !(await repository.listSnapshots(signal)).some(({ tags }) => tags.includes(formatStackTag(stack)));
+  const totalBytes = isFirst ? payloads.reduce((sum, { blob }) => sum + blob.sizeBytes, 0) : null;
+  const files = countPackBytes(options.files, (doneBytes) => onBytes?.(doneBytes, totalBytes));
   let sizeBytes = 0;
   for (const group of Map.groupBy(trees, ({ files }) => files.url).values())
     sizeBytes += await copySnapshots(
-      options,
+      { ...options, files },
       group[0]!.files,
       [...new Set(group.map(({ snapshot }) => snapshot))],
       signal,

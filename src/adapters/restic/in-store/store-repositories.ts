@@ -13,6 +13,7 @@ import type {
   BlobWriter,
   CopiedSnapshots,
   NodeRepositories,
+  OnBytes,
   SnapshotAddress,
   SnapshotCheck,
   SnapshotReader,
@@ -164,11 +165,16 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     );
   }
 
-  async verify(payload: PayloadRecord, depth: VerificationDepth, signal?: AbortSignal): Promise<SnapshotCheck> {
+  async verify(
+    payload: PayloadRecord,
+    depth: VerificationDepth,
+    signal?: AbortSignal,
+    onBytes?: OnBytes,
+  ): Promise<SnapshotCheck> {
     const { format, restic, blob } = payload;
     if (format === 'restic' || restic === undefined)
       return await this.#use(restic, signal, (repository, id) =>
-        verifySnapshot(repository, id, payload, depth, signal),
+        verifySnapshot(repository, id, payload, { depth, signal, onBytes }),
       );
     for await (const _ of this.read(restic, blob, signal));
     return { sizeBytes: blob.sizeBytes, isSample: false };

@@ -1,10 +1,11 @@
 // Checks that a snapshot can be read. restic compares each blob with its digest, and the tree ID covers all those
 // digests.
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
-import type { SnapshotCheck, VerificationDepth } from '../../../ports/blob-repository.ts';
+import type { OnBytes, SnapshotCheck, VerificationDepth } from '../../../ports/blob-repository.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { StoreSession } from '../store-session.ts';
+import { countPackBytes } from './count-pack-bytes.ts';
 import type { NodeRepository } from './node-repository.ts';
 
 /** A snapshot within both limits is always read in full. */
@@ -21,13 +22,18 @@ const MAX_PARTS = 256;
  */
 const MAX_OVERREAD = 4;
 
+interface VerifyOptions {
+  readonly depth: VerificationDepth;
+  readonly signal: AbortSignal | undefined;
+  readonly onBytes: OnBytes | undefined;
+}
+
 /** The caller holds the shared lock. Throws ARCHIVE_DAMAGED. */
 export async function verifySnapshot(
   repository: NodeRepository,
   snapshot: string,
   { blob, entries }: PayloadRecord,
-  depth: VerificationDepth,
-  signal: AbortSignal | undefined,
+  { depth, signal, onBytes }: VerifyOptions,
 ): Promise<SnapshotCheck> {
   const { records, options } = repository;
   const isLarge = blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES;
@@ -42,17 +48,24 @@ export async function verifySnapshot(
     if (depth === 'sample' || storedBytes <= blob.sizeBytes * MAX_OVERREAD) {
       const turn = Number((await records.read('flag', 'sample'))?.text) || 0;
       const check = (session: StoreSession) => session.restic.check((turn % parts) + 1, parts, session.signal);
-      if (await StoreSession.use(options, signal, check)) {
+      const partBytes = Math.round(storedBytes / parts);
+      const files = countPackBytes(options.files, (doneBytes) => onBytes?.(doneBytes, partBytes));
+      if (await StoreSession.use({ ...options, files }, signal, check)) {
         if (parts === 1) return { sizeBytes: blob.sizeBytes, isSample: false };
         await records.put('flag', 'sample', String(turn + 1));
-        return { sizeBytes: Math.round(storedBytes / parts), isSample: true };
+        return { sizeBytes: partBytes, isSample: true };
       }
       // The damage may be in another snapshot, which only reading this one can tell.
       await records.put('flag', 'damaged');
     }
   }
   await StoreSession.use(options, signal, async (session) => {
-    for await (const chunk of session.uncached.dump(snapshot, session.signal, TREE_ROOT)) collectBuffers(chunk.length);
+    let doneBytes = 0;
+    for await (const chunk of session.uncached.dump(snapshot, session.signal, TREE_ROOT)) {
+      doneBytes += chunk.length;
+      onBytes?.(doneBytes, blob.sizeBytes);
+      collectBuffers(chunk.length);
+    }
   });
   return { sizeBytes: blob.sizeBytes, isSample: false };
 }

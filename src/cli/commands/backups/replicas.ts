@@ -6,6 +6,7 @@ import { formatSize } from '../../../core/size.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { withTransferLine } from '../../transfer-line.ts';
 
 export const replicate: Command = {
   path: ['backups', 'replicate'],
@@ -17,7 +18,8 @@ export const replicate: Command = {
   flags: { to: { type: 'string', value: 'NAME', help: 'copy only to this replica' } },
   async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
-    const { result, details: runs } = await app.backups.replicate({ ids: args, to: textFlag(flags, 'to') }, call);
+    const input = { ids: args, to: textFlag(flags, 'to') };
+    const { result, details: runs } = await app.backups.replicate(input, withTransferLine(io, call));
     if (runs.length === 0)
       throw new UsageError(
         'no replicas are configured in windlass.yaml\n  help     add one under archives.replicas; see `windlass schema controller`',
@@ -64,7 +66,8 @@ export const fetchArchive: Command = {
     const from = textFlag(flags, 'from');
     if (from === undefined) throw new UsageError('specify the replica with --from NAME');
     const app = await openApp('state');
-    const result = await app.backups.fetch({ id: args[0] ?? '', from, trustKey: textFlag(flags, 'trust-key') }, call);
+    const input = { id: args[0] ?? '', from, trustKey: textFlag(flags, 'trust-key') };
+    const result = await app.backups.fetch(input, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(`${result.id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
     return EXIT.done;

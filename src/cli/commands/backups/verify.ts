@@ -6,6 +6,7 @@ import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { withTransferLine } from '../../transfer-line.ts';
 import { STORE_FLAG } from './backups.ts';
 
 export const verify: Command = {
@@ -26,7 +27,7 @@ export const verify: Command = {
     };
     try {
       const input = { store: textFlag(flags, 'store'), ids: args, isFull: flags['full'] === true };
-      await app.backups.verify(input, { ...call, onItem });
+      await app.backups.verify(input, { ...withTransferLine(io, call), onItem });
     } finally {
       // A cancelled run reports what it has verified. A usage error prints no result.
       if (json && (results.length > 0 || call.signal.aborted)) io.json(results);
