@@ -1,5 +1,6 @@
 // Opens the archive store with its replicas, restic repository and signing key.
 
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
@@ -19,6 +20,7 @@ import { ResticRepository } from '../adapters/restic/repository.ts';
 import { readRange } from '../adapters/restic/repository-files.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
+import { countBytes } from '../core/async/count-bytes.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
@@ -108,13 +110,19 @@ export function openArchiveBackend(
     files: archivedFiles,
     sign: (bytes) => key().sign(bytes),
     check,
-    exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),
-    importFrom: (path, signal, extraKeys) =>
-      importArchive(store, streamRegularFile(path), {
+    exportTo: (id, path, signal, onBytes = () => {}) =>
+      writeStreamAtomically(path, countBytes(exportArchive(store, id, signal), onBytes), signal),
+    async importFrom(path, signal, extraKeys, onBytes = () => {}) {
+      // The read reports a file that cannot be opened.
+      const sizeBytes = (await stat(path).catch(() => null))?.size ?? null;
+      const source = countBytes(streamRegularFile(path), (doneBytes) => onBytes('reading', doneBytes, sizeBytes));
+      return await importArchive(store, source, {
+        onBytes: (...bytes) => onBytes('storing', ...bytes),
         readRange: (fromByte, maxBytes) => readRange(path, fromByte, maxBytes),
         signal,
         check: (bytes, signature) => void check(bytes, signature, extraKeys),
-      }),
+      });
+    },
     recipients,
   };
 }

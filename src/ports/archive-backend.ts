@@ -58,12 +58,13 @@ export interface ArchiveBackend {
    */
   check(bytes: Uint8Array, signature: string, extraKeys?: readonly string[]): string;
   /** Writes a complete .bak file, or a .bkg file for a group. It never overwrites an existing file. */
-  exportTo(id: string, path: string, signal: AbortSignal): Promise<{ readonly sizeBytes: number }>;
+  exportTo(id: string, path: string, signal: AbortSignal, onBytes?: (doneBytes: number) => void): Promise<{ readonly sizeBytes: number }>;
   /** Imports a .bak or .bkg file. Each signature is verified before any blob is stored. */
   importFrom(
     path: string,
     signal: AbortSignal,
     extraKeys?: readonly string[],
+    onBytes?: (step: 'reading' | 'storing', doneBytes: number, totalBytes: number | null) => void,
   ): Promise<{ readonly id: string; readonly archives: readonly string[]; readonly sizeBytes: number }>;
   /** The age recipients that archived secrets and encrypted stores are encrypted to, in addition to the controller. */
   readonly recipients: readonly string[];

@@ -67,7 +67,7 @@ export interface TreeReader {
   ): Promise<SnapshotCheck>;
 }
 
-export type SnapshotSource = Pick<TreeReader, 'withTree'> & Partial<Pick<TreeReader, 'verify'>>;
+export type SnapshotSource = Pick<TreeReader, 'withTree'>;
 
 /** Writes to the repositories inside a store, of which each node has its own. They are created on first use. */
 export interface NodeRepositories extends Pick<BlobRepository, 'read'> {

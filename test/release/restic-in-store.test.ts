@@ -6,11 +6,13 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeF
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
+import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { openExternalRepositories } from '../../src/adapters/restic/in-store/external-folder.ts';
 import { indexLeftoverPacks } from '../../src/adapters/restic/in-store/index-packs.ts';
 import { ResticRepository } from '../../src/adapters/restic/repository.ts';
-import { openFolderFiles } from '../../src/adapters/restic/repository-files.ts';
+import { openFolderFiles, readRange } from '../../src/adapters/restic/repository-files.ts';
 import { RepositoryKey } from '../../src/adapters/restic/repository-key.ts';
 import { openArchiveStore } from '../../src/bootstrap/archive-store.ts';
 import { sha256Hex } from '../../src/core/archive/canonical-json.ts';
@@ -167,6 +169,19 @@ it.each([
   await expect(external.verify(payload, 'full')).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
   await (await external.open('sso', signal)).close();
   expect(existsSync(pack)).toBe(!isRepaired);
+});
+
+it('keeps what is left of a damaged archive if the imported file is damaged too', TIMEOUT, async () => {
+  const { dir, store, addFile, repository } = setUp();
+  addFile('photo', MIB);
+  const { id, payload } = await backUpFolder(store, dir);
+  const file = join(dir, 'export.bak');
+  await writeStreamAtomically(file, exportArchive(store, id), signal);
+  flipByte(file);
+  flipByte(listFiles(repository)[0]!);
+  const importing = importArchive(store, streamRegularFile(file), { readRange: (...range) => readRange(file, ...range) });
+  await expect(importing).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+  expect(await store.trees!.locate(payload.restic!)).not.toBeNull();
 });
 
 it('does not index the packs that another prune is about to delete', TIMEOUT, async () => {

@@ -14,7 +14,7 @@ import { isNodePayload, type NodePayload } from '../../core/archive/payload.ts';
 import { toStream } from '../../core/async/to-stream.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from '../../ports/archive-store.ts';
-import type { CopiedSnapshots } from '../../ports/blob-repository.ts';
+import type { CopiedSnapshots, OnBytes } from '../../ports/blob-repository.ts';
 import { exportSnapshots, type FileExtent, openExportedSnapshots } from '../restic/in-store/portable-repository.ts';
 import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
 import { type EnvelopeFile, hostileArchiveFault, readEnvelope, writeEnvelope } from './tar-envelope.ts';
@@ -30,6 +30,8 @@ export interface ArchiveImportOptions {
   /** Reads a part of the imported file again. An archive with restic snapshots needs it. */
   readonly readRange?: (fromByte: number, maxBytes: number) => Promise<Uint8Array | null>;
   readonly signal?: AbortSignal;
+  /** Receives the progress of copying the restic snapshots, which follows the read of the file. */
+  readonly onBytes?: OnBytes;
   /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
   /** The archive ID that a request pins. A file that contains another archive is rejected. */
@@ -179,13 +181,13 @@ async function importTrees(
   { repositories }: ArchiveStore,
   parsed: ParsedArchive | ParsedGroup,
   extents: ReadonlyMap<string, FileExtent>,
-  { readRange, signal = new AbortController().signal }: ArchiveImportOptions,
+  { readRange, onBytes, signal = new AbortController().signal }: ArchiveImportOptions,
 ): Promise<CopiedSnapshots | null> {
   const trees = listTrees(parsed);
   if (parsed.kind === 'group' || trees.length === 0) return null;
   if (!repositories || !readRange) throw noRepositoriesFault();
   const source = await openExportedSnapshots(extents, readRange, trees, signal);
-  return await repositories.copyFrom(trees, { source, stack: parsed.manifest.stack, repair: true, signal });
+  return await repositories.copyFrom(trees, { source, stack: parsed.manifest.stack, repair: true, signal, onBytes });
 }
 
 async function readManifests(

@@ -2,6 +2,7 @@
 
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { withTransferMeter } from '../../operations/transfer-meter.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { Call } from '../call.ts';
 import { warnIfVolatile } from '../system/volatile-path.ts';
@@ -32,7 +33,7 @@ export async function exportArchiveFile(
 ): Promise<ArchiveExportResult> {
   const catalog = new ArchiveCatalog(ctx.deps);
   const id = await catalog.find(prefix);
-  const { sizeBytes } = await catalog.exportTo(id, path, call.signal);
+  const { sizeBytes } = await withTransferMeter(ctx.deps.clock, call, (report) => catalog.exportTo(id, path, call.signal, report));
   await warnIfVolatile(ctx, path, call);
   const { signedBy } = await catalog.show(id);
   return { id, path, sizeBytes, signedBy };
@@ -41,8 +42,8 @@ export async function exportArchiveFile(
 export async function importArchiveFile(
   ctx: OperationContext,
   { path, trustKey }: ArchiveImportInput,
-  { signal, note }: Call,
+  call: Call,
 ): Promise<ArchiveImportResult> {
-  await acceptDefaultStore(ctx, note);
-  return new ArchiveCatalog(ctx.deps).importFrom(path, trustKey, signal);
+  await acceptDefaultStore(ctx, call.note);
+  return withTransferMeter(ctx.deps.clock, call, (report) => new ArchiveCatalog(ctx.deps).importFrom(path, trustKey, call.signal, report));
 }

@@ -10,6 +10,7 @@ import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
 import { formatStackTag } from './prune-repository.ts';
+import { readWholeSnapshot } from './verify-snapshot.ts';
 
 export interface CopyInput {
   readonly source: SnapshotSource;
@@ -64,7 +65,7 @@ export async function copyPayloads(
 
 /** Opens the snapshots of all payloads together. */
 export function withTrees<T>(
-  source: Pick<SnapshotSource, 'withTree'>,
+  source: SnapshotSource,
   [first, ...others]: readonly NodePayload[],
   signal: AbortSignal,
   work: (trees: readonly StoredTree[]) => Promise<T>,
@@ -109,7 +110,10 @@ async function dropDamagedCopies(
   { source, signal }: CopyInput,
 ): Promise<void> {
   // The source is verified before a damaged copy is dropped, because part of that copy may still be readable.
-  for (const payload of damaged) await source.verify?.(payload, 'full', signal);
+  for (const payload of damaged)
+    await source.withTree(payload, signal, ({ files, snapshot }) =>
+      readWholeSnapshot({ ...repository.options, files }, snapshot, signal),
+    );
   await repository.records.put('flag', 'damaged');
   const isDone = await repository.useAlone(COLLECT_LOCK_TIMEOUT_MS, signal, async (session) => {
     await repository.mend(session);

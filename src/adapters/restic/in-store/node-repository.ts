@@ -195,9 +195,20 @@ export class NodeRepository {
         await files.write(path, bytes);
       },
       remove: async (path) => {
-        await files.remove(path);
         const id = toLockId(path);
+        await files.remove(path).catch(async (error: unknown) => {
+          const isDenied = error instanceof Fault && error.code === 'ARCHIVE_DENIED';
+          if (id && isDenied && kind === 'shared-lock') await this.records.put('released-lock', id);
+          throw error;
+        });
         if (id) await this.records.delete(kind, id);
+      },
+      // Where nothing may be deleted, each backup and copy leaves a lock, and every later one would read them all.
+      list: async (folder) => {
+        const listed = await files.list(folder);
+        if (folder !== 'locks/' || kind !== 'shared-lock') return listed;
+        const released = new Set(await this.records.list('released-lock'));
+        return listed.filter(({ name }) => !released.has(name));
       },
     };
   }

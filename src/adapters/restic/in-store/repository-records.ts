@@ -10,9 +10,10 @@ import { nullIfMissing } from '../../files/errno.ts';
  * - `indexed`: a run that was interrupted, and whose packs have been added to the index since.
  * - `unneeded`: a snapshot whose archive was removed, or has not been stored yet.
  * - `shared-lock` and `exclusive-lock`: a lock file that this controller has written to the repository.
+ * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
  * - `flag`: `damaged` until the next repair, `unpruned` until the next prune, and `sample` with the part to verify next.
  */
-type RecordKind = 'running' | 'finished' | 'indexed' | 'unneeded' | 'shared-lock' | 'exclusive-lock' | 'flag';
+type RecordKind = 'running' | 'finished' | 'indexed' | 'unneeded' | 'shared-lock' | 'exclusive-lock' | 'released-lock' | 'flag';
 
 export class RepositoryRecords {
   readonly directory: string;

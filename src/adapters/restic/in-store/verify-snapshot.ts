@@ -2,9 +2,8 @@
 // digests.
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import type { OnBytes, SnapshotCheck, VerificationDepth } from '../../../ports/blob-repository.ts';
-import { TREE_ROOT } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
-import { StoreSession } from '../store-session.ts';
+import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import type { NodeRepository } from './node-repository.ts';
 
@@ -59,13 +58,23 @@ export async function verifySnapshot(
       await records.put('flag', 'damaged');
     }
   }
+  await readWholeSnapshot(options, snapshot, signal, (doneBytes) => onBytes?.(doneBytes, blob.sizeBytes));
+  return { sizeBytes: blob.sizeBytes, isSample: false };
+}
+
+/** Reads every file of a snapshot from the repository itself. Throws ARCHIVE_DAMAGED. */
+export async function readWholeSnapshot(
+  options: SessionOptions,
+  snapshot: string,
+  signal: AbortSignal | undefined,
+  onBytes?: (doneBytes: number) => void,
+): Promise<void> {
   await StoreSession.use(options, signal, async (session) => {
     let doneBytes = 0;
-    for await (const chunk of session.uncached.dump(snapshot, session.signal, TREE_ROOT)) {
+    for await (const chunk of session.uncached.dump(snapshot, session.signal, '/')) {
       doneBytes += chunk.length;
-      onBytes?.(doneBytes, blob.sizeBytes);
+      onBytes?.(doneBytes);
       collectBuffers(chunk.length);
     }
   });
-  return { sizeBytes: blob.sizeBytes, isSample: false };
 }

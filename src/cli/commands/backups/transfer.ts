@@ -3,6 +3,7 @@
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { withTransferLine } from '../../transfer-line.ts';
 
 export const exportArchive: Command = {
   path: ['backups', 'export'],
@@ -12,7 +13,7 @@ export const exportArchive: Command = {
   example: 'windlass backups export 4be1c2d0c7f1 shop.bak',
   arity: [2, 2],
   async run({ io, json, args: [id = '', path = ''], openApp, call }) {
-    const result = await (await openApp('state')).backups.export({ id, path }, call);
+    const result = await (await openApp('state')).backups.export({ id, path }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(`${path}: ${formatSize(result.sizeBytes)}`);
     io.log(`to import it elsewhere: windlass backups import ${path} --trust-key ${result.signedBy}`);
@@ -36,7 +37,8 @@ export const importArchive: Command = {
   },
   async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
-    const result = await app.backups.import({ path: args[0] ?? '', trustKey: textFlag(flags, 'trust-key') }, call);
+    const input = { path: args[0] ?? '', trustKey: textFlag(flags, 'trust-key') };
+    const result = await app.backups.import(input, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.id);
     return EXIT.done;
