@@ -58,7 +58,12 @@ export interface ArchiveBackend {
    */
   check(bytes: Uint8Array, signature: string, extraKeys?: readonly string[]): string;
   /** Writes a complete .bak file, or a .bkg file for a group. It never overwrites an existing file. */
-  exportTo(id: string, path: string, signal: AbortSignal, onBytes?: (doneBytes: number) => void): Promise<{ readonly sizeBytes: number }>;
+  exportTo(
+    id: string,
+    path: string,
+    signal: AbortSignal,
+    onBytes?: (doneBytes: number) => void,
+  ): Promise<{ readonly sizeBytes: number }>;
   /** Imports a .bak or .bkg file. Each signature is verified before any blob is stored. */
   importFrom(
     path: string,

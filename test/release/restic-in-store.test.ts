@@ -179,7 +179,9 @@ it('keeps what is left of a damaged archive if the imported file is damaged too'
   await writeStreamAtomically(file, exportArchive(store, id), signal);
   flipByte(file);
   flipByte(listFiles(repository)[0]!);
-  const importing = importArchive(store, streamRegularFile(file), { readRange: (...range) => readRange(file, ...range) });
+  const importing = importArchive(store, streamRegularFile(file), {
+    readRange: (...range) => readRange(file, ...range),
+  });
   await expect(importing).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
   expect(await store.trees!.locate(payload.restic!)).not.toBeNull();
 });

@@ -105,8 +105,10 @@ it('moves the stack to a node without restic, where backups go on as tars', TIME
   await inData(attic, 'rm x[b-z]?');
   const expected = await digestData(attic);
   await fleet.initTrust();
-  await fleet.submitRequest('relocate', 'move', STACK, '--node', 'cellar');
+  // The controller ignores a request from before the first commit that it has accepted.
   fleet.startController();
+  await fleet.waitForReady(fleet.push(), STACK);
+  await fleet.submitRequest('relocate', 'move', STACK, '--node', 'cellar');
   await fleet.waitFor(() => /request relocate (succeeded|failed|indeterminate|refused)/.test(fleet.log), Boolean);
   expect(fleet.log).toContain('request relocate succeeded');
   await fleet.stopController();

@@ -33,7 +33,9 @@ export async function exportArchiveFile(
 ): Promise<ArchiveExportResult> {
   const catalog = new ArchiveCatalog(ctx.deps);
   const id = await catalog.find(prefix);
-  const { sizeBytes } = await withTransferMeter(ctx.deps.clock, call, (report) => catalog.exportTo(id, path, call.signal, report));
+  const { sizeBytes } = await withTransferMeter(ctx.deps.clock, call, (report) =>
+    catalog.exportTo(id, path, call.signal, report),
+  );
   await warnIfVolatile(ctx, path, call);
   const { signedBy } = await catalog.show(id);
   return { id, path, sizeBytes, signedBy };
@@ -45,5 +47,7 @@ export async function importArchiveFile(
   call: Call,
 ): Promise<ArchiveImportResult> {
   await acceptDefaultStore(ctx, call.note);
-  return withTransferMeter(ctx.deps.clock, call, (report) => new ArchiveCatalog(ctx.deps).importFrom(path, trustKey, call.signal, report));
+  return withTransferMeter(ctx.deps.clock, call, (report) =>
+    new ArchiveCatalog(ctx.deps).importFrom(path, trustKey, call.signal, report),
+  );
 }

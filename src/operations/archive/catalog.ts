@@ -1,6 +1,12 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
 
-import { listManifestBlobs, type Manifest, type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
+import {
+  listManifestBlobs,
+  type Manifest,
+  type ParsedArchive,
+  type ParsedGroup,
+  readManifest,
+} from '../../core/archive/manifest.ts';
 import type { RetentionDecision } from '../../core/archive/retention.ts';
 import { createNoArchiveFault, type SelectableArchive, selectArchive } from '../../core/archive/select-archive.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
@@ -338,11 +344,18 @@ export class ArchiveCatalog {
     ];
   }
 
-  async exportTo(id: string, path: string, signal: AbortSignal, report?: ReportBytes): Promise<{ readonly sizeBytes: number }> {
+  async exportTo(
+    id: string,
+    path: string,
+    signal: AbortSignal,
+    report?: ReportBytes,
+  ): Promise<{ readonly sizeBytes: number }> {
     const blobs = listManifestBlobs(readManifest((await this.storeToRead.manifest(id)).bytes));
     // A group has no blobs of its own, so its size counts as unknown.
     const totalBytes = blobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) || null;
-    return await this.#archives.exportTo(id, path, signal, (doneBytes) => report?.('exporting the archive', doneBytes, totalBytes));
+    return await this.#archives.exportTo(id, path, signal, (doneBytes) =>
+      report?.('exporting the archive', doneBytes, totalBytes),
+    );
   }
 
   /** `trust` is the public key of another controller. It stays trusted after a successful import. */
@@ -352,7 +365,9 @@ export class ArchiveCatalog {
     signal: AbortSignal,
     report?: ReportBytes,
   ): ReturnType<ArchiveBackend['importFrom']> {
-    const result = await this.withTrustedKey(trust, (extraKeys) => this.#archives.importFrom(path, signal, extraKeys, (step, ...bytes) => report?.(`${step} the archive`, ...bytes)));
+    const result = await this.withTrustedKey(trust, (extraKeys) =>
+      this.#archives.importFrom(path, signal, extraKeys, (step, ...bytes) => report?.(`${step} the archive`, ...bytes)),
+    );
     // The import rewrote and verified every blob.
     for (const id of [result.id, ...result.archives]) this.#deps.state.archive.damagedAtMs.delete(id);
     return result;

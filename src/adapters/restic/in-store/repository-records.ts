@@ -13,7 +13,15 @@ import { nullIfMissing } from '../../files/errno.ts';
  * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
  * - `flag`: `damaged` until the next repair, `unpruned` until the next prune, and `sample` with the part to verify next.
  */
-type RecordKind = 'running' | 'finished' | 'indexed' | 'unneeded' | 'shared-lock' | 'exclusive-lock' | 'released-lock' | 'flag';
+type RecordKind =
+  | 'running'
+  | 'finished'
+  | 'indexed'
+  | 'unneeded'
+  | 'shared-lock'
+  | 'exclusive-lock'
+  | 'released-lock'
+  | 'flag';
 
 export class RepositoryRecords {
   readonly directory: string;
