@@ -199,10 +199,13 @@ it('does not index the packs that another prune is about to delete', TIMEOUT, as
 });
 
 it('frees a disk that a first backup has filled', TIMEOUT, async () => {
-  const { dir, store, addFile, repository } = setUp();
-  mkdirSync(join(dir, 'store'), { recursive: true });
-  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', join(dir, 'store')]);
-  onTestFinished(() => void execFileSync('umount', ['--lazy', join(dir, 'store')]));
+  const { dir, addFile, repository } = setUp();
+  const directory = join(dir, 'store');
+  mkdirSync(directory);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', directory]);
+  onTestFinished(() => void execFileSync('umount', ['--lazy', directory]));
+  const { store } = openArchiveStore({ kind: 'dir', directory }, { stateDir: join(dir, 'state') } as never);
+  onTestFinished(() => store.close());
   const older = await backUpFolder(store, dir, 'other');
   addFile('photos', 60 * MIB);
   await expect(backUpFolder(store, dir)).rejects.toThrow();
