@@ -30,6 +30,7 @@ const projects = {
   vite: { ...onVite, ...main },
   e2e: { ...onEngine, ...main },
   slow: { ...isolated, ...slow },
+  'slow-unit': { ...shared, ...slow },
   'slow-vite': { ...onVite, ...slow },
   'slow-e2e': { ...onEngine, ...slow },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.

@@ -4,6 +4,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { IS_FULL_SWEEP } from '../../test/sweep.ts';
+import { HEAVY_FILES } from './heavy-files.ts';
 
 type Project =
   | 'unit'
@@ -11,6 +12,7 @@ type Project =
   | 'vite'
   | 'e2e'
   | 'slow'
+  | 'slow-unit'
   | 'slow-vite'
   | 'slow-e2e'
   | 'integration'
@@ -20,9 +22,7 @@ type Project =
 const ROOT = resolve(import.meta.dirname, '../..');
 
 /** The engine tests of `npm test`. */
-const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'backup'].map(
-  (name) => `test/e2e/${name}.test.ts`,
-);
+const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'backup'].map((name) => `test/e2e/${name}.test.ts`);
 
 /**
  * The longest files of the other suites. Only the release suite runs them, so that CI takes under an hour on a slow
@@ -64,15 +64,17 @@ function selectProject(file: string): Project {
   const text = readFileSync(resolve(ROOT, file), 'utf8');
   const needsVite = NEEDS_VITE.some((pattern) => pattern.test(text));
   if (file.includes('.slow.')) return needsVite ? 'slow-vite' : 'slow';
-  if (needsVite) return 'vite';
-  return NEEDS_OWN_PROCESS.test(text) ? 'isolated' : 'unit';
+  const isHeavy = HEAVY_FILES.includes(file);
+  if (needsVite) return isHeavy ? 'slow-vite' : 'vite';
+  if (NEEDS_OWN_PROCESS.test(text)) return isHeavy ? 'slow' : 'isolated';
+  return isHeavy ? 'slow-unit' : 'unit';
 }
 
 export function listTestFiles(): Map<Project, string[]> {
   const files = globSync('{test,src,scripts,bench,dashboard}/**/*.{test,spec}.*', { cwd: ROOT }).filter((file) =>
     /\.(test|spec)\.[cm]?[jt]sx?$/.test(file),
   );
-  const missing = [...MAIN_PATHS, ...LONGEST].filter((file) => !files.includes(file));
+  const missing = [...MAIN_PATHS, ...HEAVY_FILES, ...LONGEST].filter((file) => !files.includes(file));
   if (missing.length > 0) throw new Error(`projects.ts names files that do not exist: ${missing.join(', ')}`);
   return Map.groupBy(IS_FULL_SWEEP ? files.filter(isForRelease) : files, selectProject);
 }
