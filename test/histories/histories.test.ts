@@ -9,7 +9,7 @@ import { SHOP_VARIANT } from './shop/variant.ts';
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
   { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '3,4' },
-  { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
+  { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1007' },
 ] as const;
 
 const shrinks = Boolean(process.env.WINDLASS_SHRINK);

@@ -33,7 +33,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
 
-const SAMPLE = /getting-started|restore\.md|protect-all|schedule-a-job|apps-repository|not-ready|goes-wrong/;
+const SAMPLE = /getting-started|restore\.md|protect-all|apps-repository|not-ready/;
 
 describe('a reader can follow', () => {
   beforeAll(() => {

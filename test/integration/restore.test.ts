@@ -12,6 +12,7 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-restore';
 const OTHER = 'wlt-restore-copy';
@@ -240,7 +241,8 @@ describe('a restore', () => {
     sql(PG, "insert into t values ('old')");
     const archiveId = (await backup(ctx, PG, { signal: never })).archive;
     sql(PG, "update t set v = 'new'; create table more (v text)");
-    for (const target of [`${PG}-2`, PG]) {
+    // CI restores a copy of PostgreSQL in test/e2e/round-trip.test.ts.
+    for (const target of sweep([`${PG}-2`, PG], [PG])) {
       const result = await planRestore(ctx, { stack: PG, target, archive: archiveId }, never);
       if (result.kind === 'wait') throw new Error(result.why);
       expect(result.plan.boot.kind).toBe('double');

@@ -1,6 +1,7 @@
 // Crosses each state of a stack with each way in which its running version can fail. Each cell gives one alert and one recovery.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../sim/docker/behaviour.ts';
+import { sweep } from '../../sweep.ts';
 import { FAILURES, OutageFleet, type Runtime } from './outage-fleet.ts';
 
 let fleet: OutageFleet;
@@ -53,12 +54,18 @@ const STATES: Record<string, () => Promise<unknown>> = {
 };
 
 describe.each<Runtime>(['compose', 'swarm'])('on %s', (runtime) => {
+  // The sample has every state on one of the two runtimes, and a ready stack on both.
+  const states = sweep(
+    Object.keys(STATES),
+    (state, index) => state === 'ready' || index % 2 === Number(runtime === 'swarm'),
+  );
+
   beforeEach(() => {
     fleet = new OutageFleet(runtime);
   });
 
   // The failures follow each other on one stack, which also shows that an outage leaves nothing behind.
-  it.each(Object.keys(STATES))(
+  it.each(states)(
     'a stack that is %s',
     async (state) => {
       await fleet.install();

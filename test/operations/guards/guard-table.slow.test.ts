@@ -21,6 +21,7 @@ import { leaseName } from '../../../src/state/stack-lease.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { sweep } from '../../sweep.ts';
 
 const stack = 'shop';
 const { signal } = QUIET_CALL;
@@ -326,7 +327,11 @@ it.each(Object.keys(UNSETTLED_STATES))('keeps a scheduled job out in state %s, b
 });
 
 describe.each(ROWS)('$name', ({ name, cells }) => {
-  it.each(Object.keys(STATES).map((state, index) => [state, cells[index]]))('in state %s: %s', async (state, cell) => {
+  const columns = Object.keys(STATES).map((state, index) => [state, cells[index]]);
+  // The sample has every cell that blocks the operation. Of those that let it run, it has a third, which shifts by row.
+  const row = Object.keys(OPERATIONS).indexOf(name);
+  const sampled = sweep(columns, ([, cell], index) => cell !== '.' || (row + index) % 3 === 0);
+  it.each(sampled)('in state %s: %s', async (state, cell) => {
     const { prepare, run, isDone } = OPERATIONS[name];
     const fleet = await Fleet.deploy();
     await fleet.sim.run(Promise.resolve(prepare?.(fleet)));

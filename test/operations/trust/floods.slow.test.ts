@@ -8,6 +8,7 @@ import { Fault } from '../../../src/core/fault.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { checkRevisionSignatures } from '../../../src/operations/source/verify-revision.ts';
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { HOUR, open } from './signed-fleet.ts';
 
 describe('a flood of files', () => {
@@ -81,40 +82,42 @@ describe('a flood of statements', () => {
     expect([await verdict(), await version()]).toEqual([null, 2]);
   }, 120_000);
 
-  it('about many versions is read within limits, and the next version still takes effect', async () => {
-    const fleet = await open({ deploy: 'head' });
-    fleet.commit({}, 'vouch', 'anna');
-    await fleet.poll();
-    const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
-    const later = Array.from(
-      { length: 6 },
-      (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
-    );
-    const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
-    const commits = later.flatMap(([file]) => {
-      const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
-      return Array.from(
-        { length: 280 },
-        (_, index) =>
-          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
+  // This flood of 100 MB is the largest, so only the release suite runs it.
+  if (IS_FULL_SWEEP)
+    it('about many versions is read within limits, and the next version still takes effect', async () => {
+      const fleet = await open({ deploy: 'head' });
+      fleet.commit({}, 'vouch', 'anna');
+      await fleet.poll();
+      const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
+      const later = Array.from(
+        { length: 6 },
+        (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
       );
-    });
-    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
-    fleet.git('merge', '-q', '--ff-only', 'flood');
-    fleet.commit({}, 'vouch', 'anna');
-    const { deps } = fleet.ctx;
-    const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
-    const tip = await deps.source.fetch();
-    expect(await version(tip)).toBe(1);
-    const reads = vi.spyOn(deps.source, 'object');
-    expect(await version(tip)).toBe(1);
-    const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
-    expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
-    reads.mockRestore();
-    for (const admin of ['bert', 'anna'])
-      fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
-    expect(await version(await deps.source.fetch())).toBe(2);
-  }, 120_000);
+      const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
+      const commits = later.flatMap(([file]) => {
+        const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
+        return Array.from(
+          { length: 280 },
+          (_, index) =>
+            `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
+        );
+      });
+      execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
+      fleet.git('merge', '-q', '--ff-only', 'flood');
+      fleet.commit({}, 'vouch', 'anna');
+      const { deps } = fleet.ctx;
+      const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
+      const tip = await deps.source.fetch();
+      expect(await version(tip)).toBe(1);
+      const reads = vi.spyOn(deps.source, 'object');
+      expect(await version(tip)).toBe(1);
+      const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
+      expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
+      reads.mockRestore();
+      for (const admin of ['bert', 'anna'])
+        fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
+      expect(await version(await deps.source.fetch())).toBe(2);
+    }, 120_000);
 
   it('in tags does not block later admin signatures in tags', async () => {
     const fleet = await open({ deploy: 'head' });
