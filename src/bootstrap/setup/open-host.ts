@@ -108,13 +108,16 @@ async function commitPolicy(owner: Owner, ...[keys, ref]: Parameters<SetupHost['
   }
 }
 
-/** Git cannot prompt here, so the service's credentials are tried after those that the owner has stored. */
+/**
+ * Git cannot prompt here, so the service's credentials are tried after those that the owner has stored. The owner can
+ * read them from git's environment, so they are lent only to the person who has entered them.
+ */
 async function push(owner: Owner, ...[draft, remote, ref]: Parameters<SetupHost['push']>): Promise<void> {
   const command = ['git', 'push', '--no-follow-tags', '--recurse-submodules=no', '--', remote, `${ref}:${ref}`];
   const attempt = (variables: Variables) => owner.run(command, { GIT_TERMINAL_PROMPT: '0', ...variables });
   const { exitCode, stderr } = await attempt({});
   if (exitCode === 0) return;
-  const login = await buildLoginVariables(draft);
+  const login = owner.isCaller ? await buildLoginVariables(draft) : {};
   if (Object.keys(login).length === 0 || (await attempt(login)).exitCode !== 0)
     throw createSetupFault(
       'cannot push: push the commits yourself, or merge and pull them; your answers are saved',

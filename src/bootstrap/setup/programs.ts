@@ -1,8 +1,9 @@
 // Runs the programs of `windlass setup`, as this user or as the owner of the checkout.
-import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { ProcessError, type RunOutput, run } from '../../adapters/process/run.ts';
+import { resolve } from 'node:path';
+import { actAsOwner } from '../../adapters/git/clone/owner.ts';
+import type { CloneOptions } from '../../adapters/git/clone/run-git.ts';
+import { ProcessError, type Run, type RunOutput, run } from '../../adapters/process/run.ts';
 import { Fault } from '../../core/fault.ts';
 
 /** Longer than the time that the unit gives a controller to stop. */
@@ -14,6 +15,8 @@ export interface Owner {
   readonly home: string;
   /** Empty for root. */
   readonly name: string;
+  /** False if root works in the checkout of an account that has not called sudo. */
+  readonly isCaller: boolean;
   run(command: readonly string[], variables?: Readonly<Record<string, string>>): Promise<ProgramResult>;
 }
 
@@ -25,10 +28,11 @@ export async function runProgram(
   [program = '', ...args]: readonly string[],
   cwd = '/',
   variables: NodeJS.ProcessEnv = process.env,
+  start: Run = run,
 ): Promise<ProgramResult> {
   const inherited = Object.entries(variables).filter(([name]) => !name.startsWith('WINDLASS_'));
   const env = Object.fromEntries(inherited) as Record<string, string>;
-  return await run({ program, args, cwd, env, deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
+  return await start({ program, args, cwd, env, deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
     if (!(error instanceof ProcessError)) throw error;
     return { exitCode: -1, stdout: '', stderr: error.message };
   });
@@ -39,16 +43,14 @@ export const createSetupFault = (summary: string, output: string): Fault =>
 
 /** Under sudo, git needs the owner's identity and credentials, and must leave no file of root in the checkout. */
 export async function findOwner(checkout: string | null): Promise<Owner> {
-  const uid = checkout !== null && process.getuid?.() === 0 ? statSync(join(checkout, '.git')).uid : 0;
-  const entry = uid === 0 ? '' : (await runProgram(['getent', 'passwd', String(uid)])).stdout;
-  const [name = '', , , gid = '', , home = homedir()] = entry.split(':');
-  const prefix = name === '' ? [] : ['setpriv', '--reuid', String(uid), '--regid', gid, '--init-groups', '--'];
   // The environment is copied before `openSetupHost` changes it, so that the owner's programs keep the SSH agent and
   // never get the secrets of the service.
-  const shell = { ...process.env, ...(name !== '' && { HOME: home, USER: name, LOGNAME: name }) };
+  const own: CloneOptions = { folder: checkout ?? '/', run, env: { ...process.env } };
+  const { owner, folder, env, run: start } = checkout === null ? own : await actAsOwner(own);
   return {
-    home,
-    name: name || (process.getuid?.() === 0 ? '' : (process.env['USER'] ?? '')),
-    run: (command, variables) => runProgram([...prefix, ...command], checkout ?? '/', { ...shell, ...variables }),
+    home: (owner && env['HOME']) || homedir(),
+    name: owner?.name ?? (process.getuid?.() === 0 ? '' : (env['USER'] ?? '')),
+    isCaller: owner?.isCaller ?? true,
+    run: (command, variables) => runProgram(command, folder, { ...env, ...variables }, start),
   };
 }

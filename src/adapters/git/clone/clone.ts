@@ -1,5 +1,6 @@
 // The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
-import { lstat, readFile, rename, rm } from 'node:fs/promises';
+import { readFileSync, renameSync, rmSync } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type {
@@ -19,7 +20,7 @@ import type { StatusReader } from '../../../ports/status-ref.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
-import { createFile } from './create-file.ts';
+import { createFile, withOwnerRights } from './create-file.ts';
 import { actAsOwner, findDotGit } from './owner.ts';
 import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
 import { openRemote } from './remote.ts';
@@ -134,7 +135,7 @@ class GitClone implements Clone {
     if (stats === null) return null;
     if (!stats.isFile() || stats.size > MAX_FILE_BYTES)
       throw new Fault('CLONE_REFUSED', `${path} must be a regular file of at most 1 MiB`);
-    return new Uint8Array(await readFile(absolutePath));
+    return new Uint8Array(withOwnerRights(this.#system.owner, () => readFileSync(absolutePath)));
   }
 
   async listDirtyPaths(paths: readonly string[]): Promise<readonly string[]> {
@@ -253,7 +254,7 @@ class GitClone implements Clone {
   async write(path: string, bytes: Uint8Array): Promise<void> {
     await this.#refuseLinks(path);
     try {
-      await createFile(join(this.folder, path), bytes, this.#system.owner);
+      createFile(join(this.folder, path), bytes, this.#system.owner);
     } catch (cause) {
       const exists = (cause as NodeJS.ErrnoException).code === 'EEXIST';
       throw new Fault('CLONE_REFUSED', exists ? `${path} already exists` : `cannot write ${path}`, { cause });
@@ -276,7 +277,7 @@ class GitClone implements Clone {
     if (branch !== undefined) await this.#git.run(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
     for (const { path, bytes, oid } of written) {
       await this.#git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
-      await this.#replaceFile(path, bytes);
+      this.#replaceFile(path, bytes);
     }
     return commit;
   }
@@ -352,12 +353,13 @@ class GitClone implements Clone {
   }
 
   /** Replaces the file in the working tree with the content that was just committed. */
-  async #replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+  #replaceFile(path: string, bytes: Uint8Array): void {
+    const { owner } = this.#system;
     const absolutePath = join(this.folder, path);
     const temporaryPath = `${absolutePath}.windlass-new`;
-    await rm(temporaryPath, { force: true });
-    await createFile(temporaryPath, bytes, this.#system.owner);
-    await rename(temporaryPath, absolutePath);
+    withOwnerRights(owner, () => rmSync(temporaryPath, { force: true }));
+    createFile(temporaryPath, bytes, owner);
+    withOwnerRights(owner, () => renameSync(temporaryPath, absolutePath));
   }
 
   /** Rejects a path that contains a symlink, which could lead outside the clone. */

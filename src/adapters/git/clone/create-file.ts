@@ -1,20 +1,29 @@
-// Creates files in the working tree of a checkout. Under sudo, they and their new folders belong to its owner.
-import { lchown, mkdir, open } from 'node:fs/promises';
+// Changes files in a checkout. Under sudo, that happens with the rights of the checkout's owner: the owner can replace
+// any folder there with a link at any moment, and root would follow the link to wherever it leads.
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { CheckoutOwner } from './run-git.ts';
 
-/** Fails with EEXIST if the path exists, so it never writes through a link. */
-export async function createFile(path: string, bytes: Uint8Array, owner: CheckoutOwner | undefined): Promise<void> {
-  const outermost = await mkdir(dirname(path), { recursive: true });
-  if (owner && outermost !== undefined)
-    for (let folder = dirname(path); folder.length >= outermost.length; folder = dirname(folder))
-      await lchown(folder, owner.uid, owner.gid);
-  const file = await open(path, 'wx');
+/** `work` must be synchronous, because the whole process has the owner's rights while it runs. */
+export function withOwnerRights<T>(owner: CheckoutOwner | undefined, work: () => T): T {
+  if (owner === undefined) return work();
+  const [gid, groups] = [process.getegid!(), process.getgroups!()];
   try {
-    // A network file system may already have given the file to the checkout's owner, and may refuse a chown.
-    if (owner && (await file.stat()).uid !== owner.uid) await file.chown(owner.uid, owner.gid);
-    await file.writeFile(bytes);
+    process.setgroups!([...owner.groups]);
+    process.setegid!(owner.gid);
+    process.seteuid!(owner.uid);
+    return work();
   } finally {
-    await file.close();
+    process.seteuid!(0);
+    process.setegid!(gid);
+    process.setgroups!(groups);
   }
+}
+
+/** Creates the missing folders too. Fails with EEXIST if the path exists. */
+export function createFile(path: string, bytes: Uint8Array, owner: CheckoutOwner | undefined): void {
+  withOwnerRights(owner, () => {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, bytes, { flag: 'wx' });
+  });
 }

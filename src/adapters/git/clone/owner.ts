@@ -8,8 +8,9 @@ import type { CheckoutOwner, CloneOptions } from './run-git.ts';
 const LOOKUP_MS = 20_000;
 /** A login session sets these variables. They locate its agents, and sudo removes them. */
 const SESSION_VARIABLES = ['SSH_AUTH_SOCK', 'XDG_RUNTIME_DIR', 'DBUS_SESSION_BUS_ADDRESS'];
-/** These variables may name folders that only root can enter. */
-const FOLDER_VARIABLES = ['XDG_CONFIG_HOME', 'XDG_CACHE_HOME', 'XDG_RUNTIME_DIR', 'GNUPGHOME'];
+/** An owner who is not the caller gets only these variables, because any other may hold a secret of root. */
+const HARMLESS_VARIABLE =
+  /^(?:PATH|LANG|LC_\w+|TERM|TZ|SSL_CERT_\w+|(?:https?|all|no)_proxy|GIT_(?:SSL_CAINFO|CONFIG_NOSYSTEM)|WINDLASS_STATUS_KEY)$/i;
 /** How many parent processes are searched for sudo, since a launcher or a shell may stand between it and Windlass. */
 const MAX_ANCESTORS = 4;
 
@@ -26,23 +27,28 @@ export async function findDotGit(folder: string): Promise<{ readonly uid: number
  * unchanged unless this process is root and the owner is another account that can enter the folder.
  */
 export async function actAsOwner(options: CloneOptions): Promise<CloneOptions> {
-  const { folder, run, env } = options;
+  const { folder, run, env, findLogin } = options;
   const uid = process.getuid?.() === 0 ? ((await findDotGit(folder))?.uid ?? 0) : 0;
   if (uid === 0) return options;
   const [name, , , gid, , home] = (await readOutput(run, 'getent', ['passwd', String(uid)]))?.split(':') ?? [];
   if (!name || !gid || !home) return options;
   const switchUser = ['--reuid', String(uid), '--regid', gid, '--init-groups', '--'];
   if ((await readOutput(run, 'setpriv', [...switchUser, 'test', '-x', resolve(folder)])) === null) return options;
+  const groups = (await readOutput(run, 'setpriv', [...switchUser, 'id', '-G']))?.match(/\d+/g) ?? [gid];
 
   const isCaller = env['SUDO_UID'] === String(uid);
-  const withheld = ['TMPDIR', ...(isCaller ? [] : FOLDER_VARIABLES)];
-  const inherited = Object.fromEntries(Object.entries(env).filter(([variable]) => !withheld.includes(variable)));
-  const owner: CheckoutOwner = { uid, gid: Number(gid) };
+  // Root's TMPDIR may be closed to the owner.
+  const isInherited = (variable: string): boolean =>
+    isCaller ? variable !== 'TMPDIR' : HARMLESS_VARIABLE.test(variable);
+  const inherited = Object.fromEntries(Object.entries(env).filter(([variable]) => isInherited(variable)));
+  const owner: CheckoutOwner = { name, uid, gid: Number(gid), groups: groups.map(Number), isCaller };
   const runAsOwner = (input: RunInput) =>
     run({ ...input, program: 'setpriv', args: [...switchUser, input.program, ...input.args] });
   return {
-    ...options,
+    folder,
     owner,
+    // The owner can read a token from git's environment. One who has just used sudo could read its file as well.
+    ...(isCaller && findLogin && { findLogin }),
     run: runAsOwner as Run,
     env: { ...(isCaller ? await readCallerSession() : {}), ...inherited, HOME: home, USER: name, LOGNAME: name },
   };

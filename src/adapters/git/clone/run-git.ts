@@ -52,8 +52,12 @@ const SIGN_MS = 5 * 60_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 export interface CheckoutOwner {
+  readonly name: string;
   readonly uid: number;
   readonly gid: number;
+  readonly groups: readonly number[];
+  /** Whether the owner started this process with sudo. Only then may the owner's programs see root's secrets. */
+  readonly isCaller: boolean;
 }
 
 export interface CloneOptions {

@@ -83,11 +83,13 @@ async function findWantedKey(setting: Setting, system: CloneOptions, { principal
   const files = (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.pub')).sort();
   const inAgent = await listAgentKeys(system);
   const keys = [setting('windlass.signingkey'), ...files.map((name) => join(folder, name))];
+  const recorded = await readSshFingerprint(setting('windlass.signingkey'), system);
   let locked = null;
   for (const key of [...keys, ...inAgent.map((line) => `key::${line}`)]) {
     const fingerprint = await readSshFingerprint(key, system);
     const principal = fingerprint === null ? undefined : principals.get(fingerprint);
-    if (principal === undefined) continue;
+    // A person who uses sudo in a colleague's checkout must not come to sign with a key that was merely found there.
+    if (principal === undefined || (system.owner?.isCaller === false && fingerprint !== recorded)) continue;
     const found = { key: LITERAL_KEY.test(key) ? key : locateKey(key, system), fingerprint, principal };
     if (inAgent.some((line) => parseFingerprint(line) === fingerprint)) return found;
     const { text } = await readPrivateKey(key, system);

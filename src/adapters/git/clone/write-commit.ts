@@ -1,8 +1,9 @@
 // Writes a commit object in the operator's clone, without changing a ref, the index or the work tree.
-import { chown, mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { CloneFile, NewCommit } from '../../../ports/clone.ts';
+import { withOwnerRights } from './create-file.ts';
 import type { CloneGit } from './run-git.ts';
 
 export async function writeCommit(
@@ -32,15 +33,14 @@ async function writeTree(
     return (await git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout.trim();
   const { owner } = git;
   // Root's TMPDIR may be closed to the owner of the checkout.
-  const scratch = await mkdtemp(join(owner ? '/tmp' : tmpdir(), 'windlass-index-'));
+  const scratch = withOwnerRights(owner, () => mkdtempSync(join(owner ? '/tmp' : tmpdir(), 'windlass-index-')));
   try {
-    if (owner) await chown(scratch, owner.uid, owner.gid);
     const indexed = git.withIndex(join(scratch, 'index'));
     await indexed.run(['read-tree', commit ?? '--empty']);
     for (const { path, oid } of files)
       await indexed.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
     return (await indexed.run(['write-tree'])).stdout.trim();
   } finally {
-    await rm(scratch, { recursive: true, force: true });
+    withOwnerRights(owner, () => rmSync(scratch, { recursive: true, force: true }));
   }
 }

@@ -20,8 +20,8 @@ export function checkHostAccess({ settings, trust }: Dependencies): readonly Che
     ];
   }
   if (!trust?.anchor) return [];
-  // This is the default, which `setup` writes and explains. A warning that every installation has would hide the
-  // others.
+  // This is the default, so a warning would appear on every installation and hide the others. `setup` states the risk
+  // once, when it first starts the controller.
   const says = 'every stack may reach the host, so whoever can deploy can replace the trust anchor';
   return [{ ...result, says: `${says}; to prevent that, set \`hostAccess\` in windlass.yaml` }];
 }

@@ -122,6 +122,11 @@ async function reportResult(io: CommandContext['io'], plan: SetupPlan): Promise<
     ...(url ? [`The dashboard is at ${url}${tokenFile ? `, and its token is in ${tokenFile}` : ''}.`] : []),
     ...(config.notify?.length ? [] : ['Nobody gets alerts; to change that, run this again with --notify KIND.']),
     ...(config.trust?.anchor ? [] : ['Nobody can approve a restore; run this again with --approver or --policy.']),
+    ...(config.hostAccess || controller.isRunning
+      ? []
+      : [
+          `Whoever can deploy controls this host and its trust anchor; to prevent that, set \`hostAccess\` in ${path}.`,
+        ]),
   ];
   io.log(lines.join('\n'));
   const isSound = service === null || (await plan.tryCommand(['doctor', '--problems'])) === EXIT.done;
