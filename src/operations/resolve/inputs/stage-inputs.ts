@@ -5,11 +5,20 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { asFields, asList } from '../../../core/json.ts';
-import { isWithin } from '../../../core/paths.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
-import { isRemote, readInclude } from '../../../core/spec/load/compose/scan.ts';
-import { dirname, resolvePath } from '../../../core/spec/repository-path.ts';
+import {
+  type FileLink,
+  type Include,
+  listIncludes,
+  locatePath,
+  MAX_COMPOSE_FILES,
+  readComposeAnswer,
+  readExtends,
+  TOO_MANY_FILES,
+} from '../../../core/spec/load/compose/follow.ts';
+import { isRemote } from '../../../core/spec/load/compose/scan.ts';
+import { dirname } from '../../../core/spec/repository-path.ts';
 import { type Parsed, type Path, parseDocuments } from '../../../core/spec/yaml.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { ComposeQueries } from '../../source/compose-queries.ts';
@@ -19,8 +28,6 @@ import type { Resolution } from '../resolution.ts';
 import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
 import { warnAboutLiteralValues } from './literal-env-files.ts';
 import { redirectEnvFile } from './sealed-inputs.ts';
-
-const MAX_COMPOSE_FILES = 1_000;
 
 /** A mount whose source contains an unset variable. An override file may still replace it. */
 export interface UnsetMount {
@@ -77,9 +84,6 @@ interface ServicePart extends Scope {
   readonly place: (...path: Path) => Place;
 }
 
-/** Compose accepts a string in place of a map with only this key. */
-const expandShort = (value: unknown, key: string): Fields =>
-  typeof value === 'string' ? { [key]: value } : asFields(value);
 const trace = (value: unknown, { lookup }: Scope): string =>
   typeof value === 'object' ? '' : interpolate(String(value ?? ''), lookup);
 const expand = (value: unknown, scope: Scope): string => withoutUnset(trace(value, scope));
@@ -97,7 +101,7 @@ class InputWalker {
   readonly #definitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
   readonly #texts: string[] = [];
   #hasRemoteFiles = false;
-  #mayFetch = false;
+  #hasVariableFiles = false;
   #visits = 0;
 
   constructor(resolution: Resolution) {
@@ -169,7 +173,7 @@ class InputWalker {
       lookup,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
-      mayFetch: this.#mayFetch,
+      mayFetch: this.#hasRemoteFiles || this.#hasVariableFiles,
       services: this.#services,
       definitions: this.#definitions,
       serviceEnvFiles: this.#serviceEnvFiles,
@@ -182,11 +186,12 @@ class InputWalker {
     return file;
   }
 
-  #isRemote(path: unknown, scope: Scope): boolean {
-    const isRemoteFile = isRemote(expand(path, scope));
-    this.#hasRemoteFiles ||= isRemoteFile;
-    this.#mayFetch ||= isRemoteFile || String(path).includes('$');
-    return isRemoteFile;
+  /** The paths of a link's files, without the remote ones. */
+  #locateFiles({ files, place }: FileLink, scope: Scope): string[] {
+    const local = files.filter((file) => !isRemote(expand(file, scope)));
+    this.#hasRemoteFiles ||= local.length < files.length;
+    this.#hasVariableFiles ||= files.some((file) => file.includes('$'));
+    return local.map((file) => this.#locate(file, scope, place));
   }
 
   /** Later files override earlier ones, and `parent` overrides them all. */
@@ -207,12 +212,7 @@ class InputWalker {
   }
 
   async #parse(path: string, place: Place): Promise<readonly Parsed[]> {
-    if (++this.#visits > MAX_COMPOSE_FILES)
-      throw this.#resolution.invalid({
-        code: 'COMPOSE_TOO_MANY_FILES',
-        summary: `the project includes or extends files more than ${MAX_COMPOSE_FILES} times`,
-        place,
-      });
+    if (++this.#visits > MAX_COMPOSE_FILES) throw this.#resolution.invalid({ ...TOO_MANY_FILES, place });
     const known = this.#documents.get(path);
     if (known) return known;
     const file = await readInputFile(this.#resolution, { path, place }, 'compose');
@@ -228,10 +228,9 @@ class InputWalker {
   /** `ancestors` are the including files. The walk stops at a cycle, which Compose reports. */
   async #visitProject(documents: readonly Parsed[], scope: Scope, ancestors: readonly string[]): Promise<void> {
     for (const document of documents) {
-      const { include, services, volumes } = asFields(document.value);
+      const { services, volumes } = asFields(document.value);
       this.#resolution.sources.addDocument(document);
-      for (const [index, item] of asList(include).entries())
-        await this.#visitInclude(item, document.place(['include', index]), scope, ancestors);
+      for (const include of listIncludes(document)) await this.#visitInclude(include, scope, ancestors);
       for (const name of Object.keys(asFields(services))) {
         const parts = await this.#listParts(document, name, scope, new Set());
         this.#services.set(name, [...(this.#services.get(name) ?? []), ...parts]);
@@ -251,23 +250,17 @@ class InputWalker {
     }
   }
 
-  async #visitInclude(item: unknown, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
-    const include = readInclude(item);
-    // Of two spellings of one key, Compose may take either, so the file that it reads is unknown.
-    const isAmbiguous = Object.keys(include).length < Object.keys(asFields(item)).length;
-    this.#hasRemoteFiles ||= isAmbiguous;
-    this.#mayFetch ||= isAmbiguous;
-    const paths = asList(include.path)
-      .filter((path) => !this.#isRemote(path, scope))
-      .map((path) => this.#locate(path, scope, place));
+  async #visitInclude(include: Include, scope: Scope, ancestors: readonly string[]): Promise<void> {
+    const { place, projectDirectory } = include;
+    this.#hasRemoteFiles ||= include.isAmbiguous;
+    const paths = this.#locateFiles(include, scope);
     const [first] = paths;
     if (first === undefined || ancestors.includes(first)) return;
-    const base = include.project_directory ? this.#locate(include.project_directory, scope, place) : dirname(first);
+    const base = projectDirectory === undefined ? dirname(first) : this.#locate(projectDirectory, scope, place);
     const documents: Parsed[] = [];
     for (const path of paths) documents.push(...(await this.#parse(path, place)));
     const envFiles: FileReference[] = [];
-    for (const path of asList(include.env_file))
-      envFiles.push({ path: await this.#locateEnvFile(path, scope, place), place });
+    for (const path of include.envFiles) envFiles.push({ path: await this.#locateEnvFile(path, scope, place), place });
     const dotenv = { path: join(base, '.env'), place, isOptional: true };
     const lookup = await this.#loadVariables(envFiles.length > 0 ? envFiles : [dotenv], scope.lookup);
     await this.#visitProject(documents, { base, lookup }, [...ancestors, first]);
@@ -279,13 +272,14 @@ class InputWalker {
     if (visited.has(fields)) return [];
     visited.add(fields);
     const place = (...path: Path): Place => document.place(['services', name, ...path]);
-    const { service, file } = expandShort(fields.extends, 'service');
+    const link = readExtends(document, name);
     const inherited: ServicePart[] = [];
-    if (service && !this.#isRemote(file, scope)) {
-      const path = file ? this.#locate(file, scope, place('extends')) : null;
-      const parentScope = path === null ? scope : { ...scope, base: dirname(path) };
-      for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
-        inherited.push(...(await this.#listParts(parent, expand(service, scope), parentScope, visited)));
+    if (link) {
+      const service = expand(link.service, scope);
+      if (link.files.length === 0) inherited.push(...(await this.#listParts(document, service, scope, visited)));
+      for (const path of this.#locateFiles(link, scope))
+        for (const parent of await this.#parse(path, link.place))
+          inherited.push(...(await this.#listParts(parent, service, { ...scope, base: dirname(path) }, visited)));
     }
     const hasParent = inherited.some((part) => part.name in asFields(asFields(part.document.value).services));
     return [...inherited, { ...scope, document, name, fields, place, hasParent }];
@@ -295,7 +289,7 @@ class InputWalker {
     const files: ServiceEnvFile[] = [];
     const values = new Map<string, string>();
     for (const [index, item] of asList(part.fields.env_file).entries()) {
-      const { path, required, format } = expandShort(item, 'path');
+      const { path, required, format } = asFields(typeof item === 'string' ? { path: item } : item);
       if (expand(path, part) === '') continue;
       const place = part.place('env_file', index);
       const reference = {
@@ -346,13 +340,7 @@ class InputWalker {
 
   /** A repository path, or an absolute path on the host. */
   #locate(written: unknown, scope: Scope, place: Place): string {
-    const { treeDir } = this.#resolution;
-    const text = expandHome(expand(written, scope));
-    // $PWD expands to a folder below treeDir.
-    const isFromPwd = isWithin(text, treeDir);
-    if (!isFromPwd && text.startsWith('/')) return text;
-    if (!isFromPwd && scope.base.startsWith('/')) return join(scope.base, text);
-    const path = isFromPwd ? resolvePath('', `.${text.slice(treeDir.length)}`) : resolvePath(scope.base, text);
+    const path = locatePath(expandHome(expand(written, scope)), scope.base, this.#resolution.treeDir);
     if (path !== null) return path;
     throw this.#resolution.invalid({
       code: 'PATH_OUTSIDE',
@@ -363,14 +351,13 @@ class InputWalker {
   }
 }
 
-/** Compose's YAML parser accepts more than ours. A file that neither can parse is refused, because its references are unknown. */
+/** A file that neither we nor Compose can parse is refused, because its references are unknown. */
 async function parseComposeFile(resolution: Resolution, file: string, text: string): Promise<readonly Parsed[]> {
   const { parsed, diagnostics } = parseDocuments(file, text);
   if (diagnostics.length === 0) return parsed;
   if (diagnostics.some(({ code }) => code !== 'YAML_INVALID')) throw resolution.invalid(...diagnostics);
   try {
-    const values = JSON.parse(await new ComposeQueries(resolution.deps).parse(text)) as unknown[];
-    return values.map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
+    return readComposeAnswer(file, await new ComposeQueries(resolution.deps).parse(text));
   } catch (error) {
     throw error instanceof Fault && error.code === 'COMPOSE_INVALID' ? resolution.invalid(...diagnostics) : error;
   }

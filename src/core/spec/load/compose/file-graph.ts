@@ -7,14 +7,13 @@ import { type Parsed, parseDocuments } from '../../yaml.ts';
 import type { Reading } from '../batch-reads.ts';
 import { checkNotEncrypted, isMissing, unreadableFileDiagnostic, wholeFile } from '../diagnostics.ts';
 import { guessYamlPaths } from '../file-names.ts';
+import { locatePath, MAX_COMPOSE_FILES, readComposeAnswer, TOO_MANY_FILES } from './follow.ts';
 import type { ProjectEnvironment } from './project-environment.ts';
 import type { ProjectFiles } from './project-files.ts';
 import { type Extension, isRemote, type Reference, scanCompose } from './scan.ts';
 
-/** Ends an endless chain of includes. */
-const MAX_FILES = 200;
 /** Stands for the repository's root in `$PWD`. */
-const ROOT_PLACEHOLDER = '/<windlass-repository>/';
+const ROOT_PLACEHOLDER = '/<windlass-repository>';
 
 interface ComposeFile {
   readonly path: string;
@@ -39,6 +38,8 @@ export class ComposeGraph {
   isNameCertain = true;
   readonly #files: ProjectFiles;
   readonly #visited = new Set<string>();
+  /** A file is visited once for each service that is taken from it, but parsed only once. */
+  readonly #parsed = new Map<string, ReturnType<typeof parseDocuments>>();
   readonly #includeDirectories = new Set<string>();
   readonly #queue: ComposeFile[] = [];
   /** References with variables, and untracked paths that may lead through a link. */
@@ -60,7 +61,7 @@ export class ComposeGraph {
   *walkDeferred(environment: ProjectEnvironment, directory: string, name: string): Reading<void> {
     this.#isPastVariable = true;
     this.#files.skipCoveredPaths();
-    const overrides = { PWD: ROOT_PLACEHOLDER + directory, COMPOSE_PROJECT_NAME: name };
+    const overrides = { PWD: `${ROOT_PLACEHOLDER}/${directory}`, COMPOSE_PROJECT_NAME: name };
     while (this.#deferred.length > 0) {
       const batch = this.#deferred.splice(0);
       for (const base of new Set(batch.map((item) => item.base))) {
@@ -116,17 +117,12 @@ export class ComposeGraph {
   }
 
   *#drainQueue(): Reading<void> {
-    for (let file = this.#queue.shift(); file && this.#visited.size <= MAX_FILES; file = this.#queue.shift()) {
+    for (let file = this.#queue.shift(); file && this.#visited.size <= MAX_COMPOSE_FILES; file = this.#queue.shift()) {
       const key = JSON.stringify([file.path, file.base, file.service]);
       if (this.#visited.has(key)) continue;
       this.#visited.add(key);
-      if (this.#visited.size > MAX_FILES)
-        this.#error(
-          'COMPOSE_TOO_MANY_FILES',
-          file.place,
-          `the project reads more than ${MAX_FILES} Compose files`,
-          'expected a chain of includes that ends',
-        );
+      if (this.#visited.size > MAX_COMPOSE_FILES)
+        this.#files.diagnostics.push({ severity: 'error', ...TOO_MANY_FILES, place: file.place });
       else for (const document of yield* this.#parse(file)) this.#scan(file, document);
     }
   }
@@ -158,7 +154,8 @@ export class ComposeGraph {
       this.#markUnread(file);
       return [];
     }
-    const { parsed, diagnostics } = parseDocuments(path, text);
+    const { parsed, diagnostics } = this.#parsed.get(path) ?? parseDocuments(path, text);
+    this.#parsed.set(path, { parsed, diagnostics });
     if (diagnostics.length === 0) {
       // Compose accepts an override file that is commented out.
       if (parsed.length === 0 && this.#visited.size === 1)
@@ -168,8 +165,7 @@ export class ComposeGraph {
     // Compose's YAML parser is more lenient than ours, so it decides about syntax. Our size limits still hold.
     if (diagnostics.every(({ code }) => code === 'YAML_INVALID')) {
       const answer = yield* this.#files.ask({ kind: 'parse', text });
-      if (typeof answer === 'string')
-        return (JSON.parse(answer) as unknown[]).map((value) => ({ file: path, value, place: () => wholeFile(path) }));
+      if (typeof answer === 'string') return readComposeAnswer(path, answer);
     }
     this.#files.diagnostics.push(...diagnostics);
     this.#markUnread(file);
@@ -222,31 +218,20 @@ export class ComposeGraph {
 
   /** Queues the files of an `include` or `extends`. */
   #enqueue(reference: Reference, base: string): void {
-    const { place, projectDirectory } = reference;
-    const paths = (reference.files ?? [reference.text]).flatMap((text) => this.#locate(text, reference, base) ?? []);
+    const { kind, files = [], service = null, place, projectDirectory } = reference;
+    const paths = files.flatMap((text) => this.#locate(text, reference, base) ?? []);
     const [first] = paths;
     if (first === undefined) return;
-    if (reference.kind === 'extends') {
-      this.#queue.push({
-        path: first,
-        base: dirname(first),
-        service: reference.service ?? null,
-        from: reference,
-        place,
-      });
-      return;
-    }
     const directory =
       projectDirectory === undefined || projectDirectory.includes('$')
         ? dirname(first)
         : this.#resolve(projectDirectory, reference, base);
     if (directory === null) return;
+    for (const path of paths) this.#queue.push({ path, base: directory, service, from: reference, place });
+    if (kind === 'extends') return;
     this.#includeDirectories.add(directory);
     this.#files.add(join(directory, '.env'), place);
-    for (const path of paths) {
-      (this.#isPastVariable ? this.variableIncludes : this.includes).add(path);
-      this.#queue.push({ path, base: directory, service: null, from: reference, place });
-    }
+    for (const path of paths) (this.#isPastVariable ? this.variableIncludes : this.includes).add(path);
   }
 
   /** The repository path of a referenced Compose file; null if it is remote or still has a variable. */
@@ -278,11 +263,10 @@ export class ComposeGraph {
 
   /** The repository path of a reference; null if it is outside the repository. */
   #resolve(text: string, reference: Reference, base: string): string | null {
-    if (text.startsWith(ROOT_PLACEHOLDER)) return resolvePath('', `./${text.slice(ROOT_PLACEHOLDER.length)}`);
     const { kind, place } = reference;
-    const isAbsolute = text.startsWith('/') || text.startsWith('~');
-    const path = isAbsolute ? null : resolvePath(base, text);
-    if (path !== null) return path;
+    const path = locatePath(text, base, ROOT_PLACEHOLDER);
+    const isAbsolute = text.startsWith('~') || (path?.startsWith('/') ?? false);
+    if (path !== null && !isAbsolute) return path;
     // Host paths are legal where Compose mounts or reads them; a relative path out of the repository would reach the controller's own state.
     const isLegal = isAbsolute && ['bind', 'build', 'config', 'secret', 'env_file'].includes(kind);
     // With an overlay, the resolver looks for a mount source beside the old checkout.

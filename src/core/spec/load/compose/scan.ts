@@ -7,19 +7,15 @@ import { isSecretRef, parseMint } from '../../ref.ts';
 import { didYouMean } from '../../suggest.ts';
 import type { Parsed, Path } from '../../yaml.ts';
 import { type Drain, parseDrain } from './drain.ts';
+import { type FileLink, listIncludes, readExtends } from './follow.ts';
 
 export type ReferenceKind = 'include' | 'extends' | 'env_file' | 'label_file' | 'config' | 'secret' | 'bind' | 'build';
 
-export interface Reference {
+export interface Reference extends Partial<FileLink> {
   readonly kind: ReferenceKind;
   /** The path as written, before interpolation. */
   readonly text: string;
   readonly place: Place;
-  /** For `extends`, the service to take from the file. */
-  readonly service?: string;
-  /** For `include`, all of its files as written. */
-  readonly files?: readonly string[];
-  readonly projectDirectory?: string;
   /** The path is a guess, or may be the host's, so it is no error if it leaves the repository. */
   readonly isOptional?: true;
 }
@@ -54,13 +50,6 @@ export const isRemote = (text: string): boolean =>
   /^github\.com\//.test(text) ||
   /^(?:service|target|docker-image|oci-layout):/.test(text);
 
-/** Returns the long form of an `include` item. Compose ignores the case of its keys, and prefers lower case. */
-export function readInclude(item: unknown): YamlMap {
-  const fields: YamlMap = typeof item === 'string' ? { path: item } : asMap(item);
-  const folded = Object.entries(fields).map(([key, value]) => [key.toLowerCase(), fields[key.toLowerCase()] ?? value]);
-  return Object.fromEntries(folded);
-}
-
 const startsAsPath = (text: string): boolean => /^(?:\.|\/|~|\$)/.test(text);
 
 /** If `only` is set, scans just that service and the services that it extends in the same file. */
@@ -74,14 +63,15 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
     if (isText(text)) references.push({ kind, text, place: parsed.place(path), ...more });
   };
 
+  const addLink = (kind: ReferenceKind, link: FileLink | null): void => {
+    const files = link?.files.filter(isText) ?? [];
+    if (link && files[0]) references.push({ ...link, kind, text: files[0], files });
+  };
+
   const scanService = (name: string, service: YamlMap): void => {
     const servicePath = (...path: Path): Path => ['services', name, ...path];
-    const { extends: extended, env_file: envFile, label_file: labelFile, build, volumes } = service;
-    const file = asMap(extended).file;
-    if (isText(file)) {
-      const from = asMap(extended).service;
-      add('extends', file, servicePath('extends', 'file'), { service: isText(from) ? from : name });
-    }
+    const { env_file: envFile, label_file: labelFile, build, volumes } = service;
+    addLink('extends', readExtends(parsed, name));
     for (const [index, item] of asList(envFile).entries())
       add(
         'env_file',
@@ -154,14 +144,9 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
   };
 
   if (only === null) {
-    for (const [index, item] of asList(root.include).map(readInclude).entries()) {
-      const path: Path = ['include', index];
-      const files = asList(item.path).filter(isText);
-      const directory = item.project_directory;
-      const first = files[0];
-      if (first !== undefined)
-        add('include', first, path, { files, ...(isText(directory) ? { projectDirectory: directory } : {}) });
-      for (const envFile of asList(item.env_file)) add('env_file', envFile, [...path, 'env_file']);
+    for (const [index, include] of listIncludes(parsed).entries()) {
+      addLink('include', include);
+      for (const envFile of include.envFiles) add('env_file', envFile, ['include', index, 'env_file']);
     }
     for (const [name, service] of Object.entries(services)) scanService(name, asMap(service));
     for (const [section, kind] of [
@@ -171,18 +156,11 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
       for (const [name, definition] of Object.entries(asMap(root[section])))
         add(kind, asMap(definition).file, [section, name, 'file']);
   } else {
-    const seen = new Set<string>();
-    for (let name: string | null = only; name !== null && !seen.has(name); ) {
-      seen.add(name);
-      const service = asMap(services[name]);
-      scanService(name, service);
-      const extended = service.extends;
-      const next: unknown = isText(extended)
-        ? extended
-        : asMap(extended).file === undefined
-          ? asMap(extended).service
-          : null;
-      name = isText(next) ? next : null;
+    const names = new Set([only]);
+    for (const name of names) {
+      scanService(name, asMap(services[name]));
+      const parent = readExtends(parsed, name);
+      if (parent?.files.length === 0) names.add(parent.service);
     }
   }
   return {

@@ -1,0 +1,76 @@
+// The rules for following `include` and `extends`: what a Compose file refers to, where a path leads, and how many files
+// a project may read. The loader and the resolver both take each step by these rules, each with the variables it knows.
+import { posix } from 'node:path';
+import { asList, asMap } from '../../../json.ts';
+import { isWithin } from '../../../paths.ts';
+import type { Place } from '../../diagnostic.ts';
+import { resolvePath } from '../../repository-path.ts';
+import type { Parsed } from '../../yaml.ts';
+
+/** Compose has no limit. This one ends a walk through files that multiply each other's includes. */
+export const MAX_COMPOSE_FILES = 1_000;
+export const TOO_MANY_FILES = {
+  code: 'COMPOSE_TOO_MANY_FILES',
+  summary: `the project includes or extends files more than ${MAX_COMPOSE_FILES} times`,
+  help: 'split the project into several stacks, or move services into the file that they extend',
+};
+
+/** An `include` item or an `extends`, as written. */
+export interface FileLink {
+  /** Empty for an `extends` within one file. */
+  readonly files: readonly string[];
+  readonly place: Place;
+  /** For `extends`, the service to take. */
+  readonly service?: string;
+  readonly projectDirectory?: string;
+}
+
+export interface Include extends FileLink {
+  readonly envFiles: readonly string[];
+  /** A key is written in two spellings. Compose may take either, so the file that it reads is unknown. */
+  readonly isAmbiguous: boolean;
+}
+
+/** A value that is no scalar counts as an empty path, which the resolver refuses. Dropping it could hide a file. */
+const listTexts = (value: unknown): string[] =>
+  asList(value).map((item) => (typeof item === 'object' ? '' : String(item)));
+
+/** Compose ignores the case of an item's keys, and prefers lower case. */
+export function listIncludes(document: Parsed): Include[] {
+  return asList(asMap(document.value).include).map((item, index) => {
+    const written = typeof item === 'string' ? { path: item } : asMap(item);
+    const keys = Object.keys(written);
+    const fields = new Map(keys.map((key) => [key.toLowerCase(), written[key.toLowerCase()] ?? written[key]]));
+    const [projectDirectory] = listTexts(fields.get('project_directory') || null);
+    return {
+      files: listTexts(fields.get('path')),
+      place: document.place(['include', index]),
+      ...(projectDirectory === undefined ? {} : { projectDirectory }),
+      envFiles: listTexts(fields.get('env_file')),
+      isAmbiguous: fields.size < keys.length,
+    };
+  });
+}
+
+/** Null if the service extends nothing, or names no service, which Compose reports. */
+export function readExtends(document: Parsed, name: string): (FileLink & { readonly service: string }) | null {
+  const written = asMap(asMap(asMap(document.value).services)[name]).extends;
+  const [service] = listTexts(typeof written === 'string' ? written : asMap(written).service);
+  if (service === undefined) return null;
+  const place = document.place(['services', name, 'extends', 'file']);
+  return { files: listTexts(asMap(written).file), place, service };
+}
+
+/**
+ * Where an interpolated path leads: to a repository path, to an absolute path on the host, or, as null, out of the
+ * repository. `root` is the absolute path that the repository has in `$PWD`.
+ */
+export function locatePath(text: string, base: string, root: string): string | null {
+  if (isWithin(text, root)) return resolvePath('', `.${text.slice(root.length)}`);
+  if (text.startsWith('/')) return text;
+  return base.startsWith('/') ? posix.join(base, text) : resolvePath(base, text);
+}
+
+/** Compose's YAML parser accepts more than ours. This takes its answer for a file that ours rejects, without positions. */
+export const readComposeAnswer = (file: string, answer: string): Parsed[] =>
+  (JSON.parse(answer) as unknown[]).map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
