@@ -1,7 +1,7 @@
 // Tests the choices of `backups open` that need no engine: ports, times and client commands.
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { findBackupBefore, findClosestBackup } from '../../src/core/opened-backup/archive-times.ts';
+import { findBackupBefore, findClosestBackup, parseBackupTime } from '../../src/core/opened-backup/archive-times.ts';
 import { guessClientKind, listClientCommands } from '../../src/core/opened-backup/client-commands.ts';
 import {
   assignService,
@@ -15,6 +15,8 @@ describe('ports', () => {
   it.each([
     ['80', { service: null, port: 80, localPort: 0 }],
     ['web:80', { service: 'web', port: 80, localPort: 0 }],
+    ['8081:80', { service: null, port: 80, localPort: 8081 }],
+    ['127.0.0.1:8081:80', { service: null, port: 80, localPort: 8081 }],
     ['8081:web:80', { service: 'web', port: 80, localPort: 8081 }],
     ['127.0.0.1:8081:web:80', { service: 'web', port: 80, localPort: 8081 }],
   ])('reads %s', (text, request) => expect(parsePortRequest(text)).toEqual(request));
@@ -52,6 +54,23 @@ describe('the backup of a time', () => {
   });
 
   it('may be a later one for another stack', () => expect(findClosestBackup(backups, 29)?.id).toBe('at 30'));
+});
+
+describe('the value of --at', () => {
+  const nowMs = Date.parse('2026-12-29T12:00:00Z');
+
+  it.each([
+    ['1d', '2026-12-28T12:00:00.000Z'],
+    ['2026-12-28', '2026-12-28T00:00:00.000Z'],
+    ['2026-12-28T15:00:30Z', '2026-12-28T15:00:30.999Z'],
+    ['2026-12-28T15:00:30.250Z', '2026-12-28T15:00:30.250Z'],
+    ['2026-12-28 15:00 UTC', '2026-12-28T15:00:59.999Z'],
+    ['2026-12-28T15:00+01:00', '2026-12-28T14:00:59.999Z'],
+  ])('%s reaches up to %s', (text, end) => expect(new Date(parseBackupTime(text, nowMs)).toISOString()).toBe(end));
+
+  it.each(['2026-02-30', '2026-11-31T10:00Z', '2026-28-12', '12/28/2026', 'yesterday'])('may not be %s', (text) =>
+    expect(() => parseBackupTime(text, nowMs)).toThrow(UsageError),
+  );
 });
 
 describe('client commands', () => {

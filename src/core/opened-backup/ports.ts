@@ -5,7 +5,7 @@ import { formatNameList } from '../spec/suggest.ts';
 import { UsageError } from '../usage-error.ts';
 
 export interface PortRequest {
-  /** Null if the user gave only a number. */
+  /** Null if the user named no service. */
   readonly service: string | null;
   readonly port: number;
   /** The port on loopback, or 0 for any free one. */
@@ -16,10 +16,10 @@ export interface ForwardedPort extends PortRequest {
   readonly service: string;
 }
 
-const PORT_REQUEST = /^(?:(?:(?:127\.0\.0\.1:)?(?<local>\d{1,5}):)?(?<service>[\w.-]+):)?(?<port>\d{1,5})$/;
+const PORT_REQUEST = /^(?:(?:127\.0\.0\.1:)?(?<local>\d{1,5}):)?(?:(?<service>[\w.-]+):)?(?<port>\d{1,5})$/;
 const MAX_PORT = 65_535;
 
-/** The longer forms are those of `ssh -L`. */
+/** Takes the forms of `ssh -L`, such as `8080:web:80`, and those of `docker run -p`, such as `8080:80`. */
 export function parsePortRequest(text: string): PortRequest {
   const { local, service = null, port } = PORT_REQUEST.exec(text)?.groups ?? {};
   const isValid = (number: string | undefined): boolean => Number(number) >= 1 && Number(number) <= MAX_PORT;

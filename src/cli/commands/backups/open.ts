@@ -2,10 +2,10 @@
 import type { OpenedBackup } from '../../../app/backups/open.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
+import { parseBackupTime } from '../../../core/opened-backup/archive-times.ts';
 import { parsePortRequest } from '../../../core/opened-backup/ports.ts';
 import { quoteWord } from '../../../core/request/commands.ts';
 import { formatDuration } from '../../../core/spec/duration.ts';
-import { parseMoment } from '../../../core/spec/moment.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { identifyCaller } from '../../caller.ts';
@@ -16,6 +16,8 @@ import { withTransferLine } from '../../transfer-line.ts';
 const DEFAULT_DURATION_MS = 2 * 3_600_000;
 /** The flags that are repeated in the commands that this one prints, so that they find the same state and nodes. */
 const LOCATING_FLAGS = ['config', 'state', 'host'];
+
+const formatSecond = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;
 
 export const openBackup: Command = {
   path: ['backups', 'open'],
@@ -49,7 +51,9 @@ export const openBackup: Command = {
     const ports = listFlag(flags, 'port').map(parsePortRequest);
     const durationMs = durationFlag(flags, 'for', DEFAULT_DURATION_MS);
     const app = await openApp('state');
-    const atMs = at === undefined ? undefined : parseMoment('--at', at, app.system.nowMs(), 'ago');
+    const atMs = at === undefined ? undefined : parseBackupTime(at, app.system.nowMs());
+    // This shows a user who meant a month by `1m`, or UTC by a time without a zone, how the time was read.
+    if (atMs !== undefined) io.log(`looking for the last backup up to ${formatSecond(atMs)}`);
     // A closed terminal ends the copy too. Writing to that terminal would end the process before the copy is removed.
     const hangUp = new AbortController();
     const onHangUp = (): void => hangUp.abort(new Fault('CANCELLED', 'the terminal was closed'));
@@ -103,7 +107,7 @@ function printOpened(context: CommandContext, opened: OpenedBackup, nowMs: numbe
     return;
   }
   for (const { stack, copy, archive, madeAtMs } of [...opened.others, opened]) {
-    const time = `${new Date(madeAtMs).toISOString().slice(0, 19)}Z, ${formatAge(nowMs - madeAtMs)} ago`;
+    const time = `${formatSecond(madeAtMs)}, ${formatAge(nowMs - madeAtMs)} ago`;
     io.print(`${copy} runs archive ${archive.slice(0, 12)} of ${stack}, from ${time}`);
   }
   const rows = [
