@@ -92,7 +92,7 @@ class YamlReader {
         alias,
         'YAML_INVALID',
         `unknown alias \`*${alias.source}\``,
-        'expected the name of an anchor above it',
+        'expected the name of an anchor above it, or quotes around a text that starts with `*`',
       );
     return target;
   }
@@ -222,6 +222,13 @@ function createParsed(file: string, lines: LineCounter, doc: Doc, value: unknown
   };
 }
 
+/** Causes of a syntax error that are hard to see in its line, and that the parser's message does not name. */
+const TYPING_MISTAKES = [
+  { pattern: /^ *\t/, help: 'indent with spaces instead of tabs' },
+  { pattern: /\u00a0/, help: 'this line has a no-break space, as text from a web page may; type a plain space there' },
+  { pattern: /(?:^|[\s{,])\*:/, help: 'write the key in quotes: "*"' },
+] as const;
+
 function parse(file: string, text: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
   const diagnostics: Diagnostic[] = [];
   const error = (code: string, place: Place, summary: string, detail?: string, help?: string) =>
@@ -284,13 +291,12 @@ function parse(file: string, text: string, maxDocuments: number): { parsed: Pars
       tooDeep();
       break;
     }
-    for (const syntaxError of doc.errors.slice(0, 20))
-      error(
-        'YAML_INVALID',
-        toPlace(syntaxError.pos[0]),
-        syntaxError.message.split('\n')[0] ?? syntaxError.message,
-        'expected valid YAML',
-      );
+    for (const { message, pos } of doc.errors.slice(0, 20)) {
+      const place = toPlace(pos[0]);
+      const line = text.slice(lines.lineStarts[place.line - 1], lines.lineStarts[place.line]);
+      const help = TYPING_MISTAKES.find(({ pattern }) => pattern.test(line))?.help;
+      error('YAML_INVALID', place, message.split('\n')[0] ?? message, 'expected valid YAML', help);
+    }
     // Compose files may use custom tags, but Windlass documents may not.
     const tag = maxDocuments === 1 ? doc.warnings.find((warning) => warning.code === 'TAG_RESOLVE_FAILED') : undefined;
     if (tag)

@@ -39,6 +39,14 @@ describe('a document', () => {
     ['a map as key', '{a: 1}: 2\n', ['1:1 YAML_INVALID']],
   ])('refuses %s', (_, text, expected) => expect(codes(text)).toEqual(expected));
 
+  it.each([
+    ['a:\n  b: 1\n\tc: 2\n', /tabs/],
+    ['a: 1\nb:\u00a02\nc: 3\n', /no-break space/],
+    ['quiesce: { *: auto }\n', /quotes/],
+  ])('names the typing mistake in %j', (text, help) =>
+    expect(parseDocument('x.yaml', text).diagnostics[0]?.help).toMatch(help),
+  );
+
   it.each(['---\na: 1\n', 'a: 1\n---\n', '\ufeffa: 1\n', '%YAML 1.2\n---\na: 1\n...\n'])(
     'reads %j as one document',
     (text) => expect(parseDocument('x.yaml', text).parsed?.value).toEqual({ a: 1 }),

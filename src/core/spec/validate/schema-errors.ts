@@ -176,11 +176,15 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       if (typeof error.data === 'number' && DURATION_PATTERNS.includes(schema.pattern))
         help = error.data > 0 && Number.isInteger(error.data) ? `write it with its unit: ${error.data}s` : undefined;
       else if (types.includes('string') && (typeof error.data === 'number' || typeof error.data === 'boolean'))
-        help = `write it in quotes: "${error.data}"`;
+        help = new RegExp(schema.pattern ?? '', 'u').test(String(error.data))
+          ? `write it in quotes: "${error.data}"`
+          : undefined;
       else if (types.includes('boolean') && typeof error.data === 'string' && /^(yes|no|on|off)$/i.test(error.data))
         help = 'write `true` or `false`';
       else if (types.includes('array') && typeof error.data === 'string')
         help = `write it as a list: [${formatShortValue(error.data)}]`;
+      else if (types.includes('object') && error.data !== null && typeof error.data !== 'object' && schema.properties)
+        help = `its keys are ${formatNameList(Object.keys(schema.properties))}`;
       return createError(
         `wrong type for ${name}`,
         `expected ${wanted}${expected && !expected.startsWith(wanted) ? ` (${expected})` : ''}; ${found}`,

@@ -180,6 +180,8 @@ describe('other kinds', () => {
     ],
     ['Job', 'service: a\ncommand: b\nscript: c\n', [/both `command` and `script`/]],
     ['App', 'version: 16\n', [/quotes: "16"/]],
+    ['Stack', 'backup: {drill: never}\n', [/its keys are schedule$/]],
+    ['Controller', 'archives: {replicas: [{name: a, uploadLimit: 2000}]}\n', [/a rate such as .*found 2000 \| $/]],
     ['Job', 'service: a\ntimeout: 5\n', [/unit: 5s$/]],
     ['App', 'version: "1"\nhooks: {test: [{sleep: 10}]}\n', [/unit: 10s$/]],
     ['Fleet', 'discover: [/abs]\n', [/expected a glob/]],
