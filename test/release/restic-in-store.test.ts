@@ -204,7 +204,8 @@ it('frees a disk that a first backup has filled', TIMEOUT, async () => {
   mkdirSync(directory);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', directory]);
   onTestFinished(() => void execFileSync('umount', ['--lazy', directory]));
-  const { store } = openArchiveStore({ kind: 'dir', directory }, { stateDir: join(dir, 'state') } as never);
+  // The state is on the same disk, as it is by default.
+  const { store } = openArchiveStore({ kind: 'dir', directory }, { stateDir: join(directory, 'state') } as never);
   onTestFinished(() => store.close());
   const older = await backUpFolder(store, dir, 'other');
   addFile('photos', 60 * MIB);
