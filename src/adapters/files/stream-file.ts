@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { link, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
+import { WriteBehind } from './write-behind.ts';
 
 /** Throws USAGE if `path` exists and FILES_FAILED on a disk error. Errors from `source` are rethrown. */
 export async function writeStreamAtomically(
@@ -14,12 +15,15 @@ export async function writeStreamAtomically(
   let sizeBytes = 0;
   try {
     const file = await open(partialPath, 'wx', 0o600);
+    const behind = new WriteBehind(file);
     try {
       for await (const chunk of source) {
         signal.throwIfAborted();
         await file.writeFile(chunk);
+        await behind.add(chunk.length);
         sizeBytes += chunk.length;
       }
+      await behind.finish();
       await file.sync();
     } finally {
       await file.close();

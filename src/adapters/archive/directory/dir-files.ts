@@ -9,6 +9,7 @@ import { Fault } from '../../../core/fault.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
 import { syncFolder } from '../../files/fsync-directory.ts';
 import { isNetworkFileSystemType } from '../../files/network-file-system.ts';
+import { WriteBehind } from '../../files/write-behind.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import { untilAborted } from '../until-aborted.ts';
@@ -44,6 +45,7 @@ export async function writeBlobFile(
   };
   const file = await mapDiskError(open(tempPath, 'wx', FILE_MODE));
   const hash = createHash('sha256');
+  const behind = new WriteBehind(file);
   let sizeBytes = 0;
   try {
     for await (const chunk of untilAborted(source, signal)) {
@@ -52,9 +54,9 @@ export async function writeBlobFile(
         throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${maxBytes} bytes`);
       const writing = writeAll(file, chunk);
       hash.update(chunk);
-      await mapDiskError(writing);
+      await mapDiskError(writing.then(() => behind.add(chunk.length)));
     }
-    await mapDiskError(file.sync());
+    await mapDiskError(behind.finish().then(() => file.sync()));
     return { digest: hash.digest('hex'), sizeBytes };
   } finally {
     await file.close();

@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, statfs } from 'node:fs/promises';
 import { type TarEntry, type TarLayout, TarListing } from '../../../core/archive/tar-listing.ts';
 import { Fault } from '../../../core/fault.ts';
+import { WriteBehind } from '../../files/write-behind.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 
 /** Node has no constant for it. */
@@ -65,8 +66,15 @@ export class Spool {
     if (bytesWritten !== buffers.reduce((sum, buffer) => sum + buffer.length, 0)) throw this.#createNoSpaceFault();
   }
 
-  /** Appends a whole tar and returns its entries by path. Nothing else may append meanwhile. */
-  async appendTar(tar: AsyncIterable<Buffer>, onBytes?: (bytes: number) => void): Promise<Map<string, SpooledEntry>> {
+  /**
+   * Appends a whole tar and returns its entries by path. Nothing else may append meanwhile. It keeps pace with the disk
+   * only while the services run (`isLive`), so that a slow disk does not lengthen their stop.
+   */
+  async appendTar(
+    tar: AsyncIterable<Buffer>,
+    { isLive, onBytes }: { readonly isLive: boolean; readonly onBytes?: ((bytes: number) => void) | undefined },
+  ): Promise<Map<string, SpooledEntry>> {
+    const behind = isLive ? new WriteBehind(this.#file) : null;
     const entries = new Map<string, SpooledEntry>();
     const base = this.#sizeBytes;
     let start = base;
@@ -89,6 +97,7 @@ export class Spool {
       batchBytes += chunk.length;
       if (batchBytes < WRITE_BYTES) continue;
       await writing;
+      await behind?.add(batchBytes);
       writing = this.append(batch);
       // The next batch or the end of the stream awaits the write and throws its error.
       writing.catch(() => {});
@@ -98,6 +107,7 @@ export class Spool {
     }
     await writing;
     if (batch.length > 0) await this.append(batch);
+    await behind?.finish();
     listing.end();
     return entries;
   }

@@ -58,7 +58,7 @@ export class StagedTar {
   /** Every write is either part of this copy, or gives its file a ctime that differs from the earlier scan. */
   async copy(signal: AbortSignal, onBytes?: (bytes: number) => void): Promise<void> {
     await awaitWriteBarrier(this.#options, this.#before.newestChangeMs, signal);
-    this.#copied = await this.#spool.appendTar(this.#runTar(null, true, signal), onBytes);
+    this.#copied = await this.#spool.appendTar(this.#runTar(null, true, signal), { isLive: true, onBytes });
     this.#assemble(this.#before.entries, (key) => this.#copied.get(key));
   }
 
@@ -100,7 +100,7 @@ export class StagedTar {
 
   async #recopy(names: readonly string[], isLive: boolean, signal: AbortSignal): Promise<Map<string, SpooledEntry>> {
     this.notCaptured = [];
-    return names.length === 0 ? new Map() : this.#spool.appendTar(this.#runTar(names, isLive, signal));
+    return names.length === 0 ? new Map() : this.#spool.appendTar(this.#runTar(names, isLive, signal), { isLive });
   }
 
   #assemble(
