@@ -23,6 +23,8 @@ interface Costs {
   readonly nextMs: number;
   readonly extractMs: number;
   readonly restoreMs: number;
+  /** With the read-back that Windlass always makes. */
+  readonly verifiedRestoreMs: number;
   readonly firstBytes: number;
   readonly nextBytes: number;
 }
@@ -65,6 +67,7 @@ function measureRestic(library: Library): Costs {
       ...measureBackups(root, library, repository, () => timeRestic('backup', root)),
       extractMs: median(CHANGES.map(() => timeRestic('dump', 'latest', join(root, FIRST_FILE)))),
       restoreMs: timeRestic('restore', `latest:${root}`, '--target', join(folder, 'restored')),
+      verifiedRestoreMs: timeRestic('restore', `latest:${root}`, '--verify', '--target', join(folder, 'verified')),
     };
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -147,6 +150,12 @@ async function compareWithRestic(prefix: string, host?: Host): Promise<readonly 
       'restic restore && sync',
       compareTimes(ours.restoreMs, peer.restoreMs, 1.3),
       '`run --once` also verifies, switches and deploys; no safety archive',
+    ),
+    toTimeRow(
+      'restore-verified',
+      'restic restore --verify && sync',
+      compareTimes(ours.restoreMs, peer.verifiedRestoreMs, 1.3),
+      'the same restore, beside one that also reads the files back',
     ),
     toBytesRow('stored-first', ours.firstBytes, peer.firstBytes, size),
     toBytesRow('stored-next', ours.nextBytes, peer.nextBytes, mean),

@@ -65,6 +65,11 @@ export interface TreeFacts
 export interface TreeCapture {
   /** Makes one pass, which reads only what has changed since the pass before it, or since the last backup. */
   copy(options: CopyTreeOptions): Promise<void>;
+  /**
+   * Says that scans around a write barrier have found no change during the last pass. The next pass can then trust
+   * every timestamp, although the data was in use.
+   */
+  confirmUnchanged(): void;
   /** Uploads what was held back during a downtime, and stores the snapshot of the last pass, and of no other. */
   finish(signal: AbortSignal, onProgress?: (doneBytes: number, totalBytes: number) => void): Promise<TreeFacts>;
   /** It is idempotent and never throws. */

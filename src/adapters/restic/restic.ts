@@ -259,6 +259,11 @@ export class Restic {
     return this.#stream(args, snapshot, signal);
   }
 
+  /** Streams the JSON that lists one folder, given by its absolute path. */
+  catTree(snapshot: string, folder: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+    return this.#stream(['cat', 'tree', '--no-lock', `${requireSnapshotId(snapshot)}:${folder}`], snapshot, signal);
+  }
+
   /** Checks the structure of the whole repository, and reads one of `parts` groups of its packs, counted from 1. */
   async check(part: number, parts: number, signal: AbortSignal): Promise<boolean> {
     const args = ['check', '--quiet', '--no-lock', `--read-data-subset=${part}/${parts}`];

@@ -3,7 +3,7 @@
 // `quiesce: auto` whose data has changed. The copies are completed during that stop, and stored after it.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import { awaitAll, forEachConcurrently } from '../../core/async/concurrency.ts';
+import { awaitAll, forEachConcurrently, Semaphore } from '../../core/async/concurrency.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Quiesce, QuiesceSetting } from '../../core/spec/kinds/backup.ts';
@@ -166,7 +166,12 @@ class SourceReader {
       if (isDeferred) this.#deferred.add(copy);
       return copy;
     });
-    for (const copy of this.#copies) await copy.prepare();
+    const slots = new Semaphore(SCANS_AT_ONCE);
+    const scans = this.#copies.map((copy) => slots.run(() => copy.scanAhead()));
+    const prepareAll = async (): Promise<void> => {
+      for (const [index, copy] of this.#copies.entries()) await copy.prepare(scans[index]!);
+    };
+    await awaitAll([prepareAll(), ...scans]);
   }
 
   /** Copies what changes a few times more, while all services run. Returns the copies that still differ from their data. */

@@ -123,16 +123,25 @@ export class SourceCopy {
     return (this.#tree ?? this.#staged) !== null && !(this.isWatched && this.isCurrent);
   }
 
-  /** Does what can be done before any service stops. */
-  async prepare(): Promise<void> {
+  /**
+   * Makes the first scan of a folder on this host that goes to restic, which may overlap with other work. A change
+   * between that scan and the copy costs only another pass over what has changed.
+   */
+  async scanAhead(): Promise<void> {
+    if (this.entry.tree && this.#timing !== 'directly') await this.#scan(false);
+  }
+
+  /** Does what can be done before any service stops. `scanningAhead` is the result of `scanAhead`. */
+  async prepare(scanningAhead: Promise<void>): Promise<void> {
     const { reusable, mayReuse, signal, note } = this.#context;
     const { tree, source, label } = this.entry;
     const opened = await tree?.open(signal);
     if (opened && !('obstacle' in opened)) this.#tree = opened;
     else if (opened && source.kind !== 'file')
       note(`restic cannot walk ${label}, so all of it is read: ${opened.obstacle}`);
+    await scanningAhead;
     if (this.#tree && !this.isWatched) return;
-    const scan = await this.#scan();
+    const scan = (this.#tree && this.#latest) || (await this.#scan());
     this.#expectedBytes = scan?.sizeBytes ?? (this.#tree ? null : await this.#findLastSize());
     this.#reused = (scan && this.#isReusable(scan) && mayReuse && (await reusable?.retain(scan.digest))) || null;
     if (this.#reused) {
@@ -147,6 +156,7 @@ export class SourceCopy {
   async confirm(): Promise<boolean> {
     if (!this.#hasCopy || this.#baseline === null || !(this.isWatched || this.#reused)) return false;
     await this.#scan();
+    if (this.isCurrent) this.#tree?.confirmUnchanged();
     return this.isCurrent;
   }
 
@@ -230,8 +240,8 @@ export class SourceCopy {
     await Promise.allSettled([this.#staged?.discard(), this.#held?.discard(), this.#tree?.close()]);
   }
 
-  async #scan(): Promise<PayloadFingerprint | null> {
-    const options = { ...this.#buildScanOptions(), mayUseHelper: this.isWatched, since: this.#latest ?? undefined };
+  async #scan(mayUseHelper = this.isWatched): Promise<PayloadFingerprint | null> {
+    const options = { ...this.#buildScanOptions(), mayUseHelper, since: this.#latest ?? undefined };
     this.#latest = (await this.#context.payloads.fingerprint?.(this.entry.source, options)) ?? null;
     if (this.#latest?.changedPaths.length) this.changedPaths = this.#latest.changedPaths;
     return this.#latest;

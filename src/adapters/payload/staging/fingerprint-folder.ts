@@ -90,11 +90,13 @@ export async function fingerprintFolder(
 /** The output is the magic number of the file system, and then the entries. Each of them ends with a zero byte. */
 function buildFindCommand(start: string, exclude: readonly string[]): Command {
   const pattern = start.replace(/[.*+?^${}()|[\\]/g, '\\$&');
+  // Every entry is compared with the start, for which a glob is faster than a regular expression.
+  const isStart = ['-path', start.replace(/[*?[\\]/g, '\\$&')];
   const pruned = exclude.flatMap((glob) => toGlobPattern(glob) ?? []);
   return [
     'find',
     ...[start, '-xdev', '-ignore_readdir_race', '-regextype', 'posix-extended'],
-    ...['(', '-regex', pattern, '-exec', 'stat', '--file-system', '--printf=%t\\0', '{}', ';', '-o', '-true', ')'],
+    ...['(', ...isStart, '-exec', 'stat', '--file-system', '--printf=%t\\0', '{}', ';', '-o', '-true', ')'],
     ...['(', ...pruned.flatMap((glob) => ['-regex', `${pattern}/${glob}`, '-prune', '-o'])],
     ...['-printf', ENTRY_FORMAT, ')'],
   ];

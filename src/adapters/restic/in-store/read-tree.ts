@@ -1,10 +1,11 @@
 // Presents a snapshot of a volume or folder as the entries of a tar, so that one set of checks serves both formats.
+import { posix } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
 import { fromByteString, toByteString } from '../../../core/archive/archive-tree.ts';
 import { normalizeArchivePath } from '../../../core/archive/safe-path.ts';
 import { type TarEntry, type TarEntryType, TarListing } from '../../../core/archive/tar-listing.ts';
-import { Fault } from '../../../core/fault.ts';
-import { parseJson } from '../../../core/json.ts';
+import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { asList, asMap, parseJson, parseJsonMap } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import type { EntryVisitor } from '../../../ports/archived-files.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
@@ -19,6 +20,8 @@ import type { StoreSession } from '../store-session.ts';
 const ENTRY_START = '{"path":';
 const DOCUMENT_END = /\],"hits":\d+,"snapshot":"[0-9a-f]{64}"\}\]\s*$/;
 const MAX_ENTRY_LENGTH = 1024 * 1024;
+/** Enough for a folder of about 40,000 files. */
+const MAX_FOLDER_LIST_BYTES = 16 * 1024 * 1024;
 
 const ENTRY_TYPES: ReadonlyMap<unknown, TarEntryType> = new Map([
   ['file', 'file'],
@@ -42,6 +45,8 @@ export interface TreeEntry extends TarEntry {
 
 /** Yields the entries at and below `path`. A byte of a name that is not UTF-8 becomes U+FFFD. */
 export async function* listTree(session: StoreSession, snapshot: string, path: string): AsyncGenerator<TreeEntry> {
+  const file = await lookUpFile(session, snapshot, path);
+  if (file) return yield file;
   // restic reports a folder that it cannot read among the entries, and still succeeds.
   const unreadableFault = () =>
     new Fault('ARCHIVE_DAMAGED', `restic snapshot ${snapshot} has a folder that is missing or damaged`);
@@ -67,11 +72,58 @@ export async function* listTree(session: StoreSession, snapshot: string, path: s
   else if (rest.trim() !== '[]') throw unreadableFault();
 }
 
+/**
+ * Returns the entry of a regular file from the list of its folder, because `restic find` also reads the list of every
+ * folder beside the path. Returns null in all other cases, which `restic find` then tells apart.
+ */
+async function lookUpFile(session: StoreSession, snapshot: string, path: string): Promise<TreeEntry | null> {
+  // The list has special characters in names as escape sequences.
+  if (path === '' || path.includes('\\')) return null;
+  const fullPath = toSnapshotPath(path);
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  try {
+    for await (const chunk of session.restic.catTree(snapshot, posix.dirname(fullPath), session.signal)) {
+      sizeBytes += chunk.length;
+      if (sizeBytes > MAX_FOLDER_LIST_BYTES) return null;
+      chunks.push(chunk);
+    }
+  } catch (error) {
+    if (session.signal.aborted) throw error;
+    return ignoreFault(error);
+  }
+  const nodes = asList(parseJsonMap(Buffer.concat(chunks).toString())?.['nodes']).map(asMap);
+  const node = nodes.find(({ name, type }) => name === posix.basename(path) && type === 'file');
+  return node ? toTreeEntries({ ...node, path: fullPath })[0]! : null;
+}
+
 /** Presents the entries at and below `path` with their content, and reads no other file. */
 export async function scanTree(
   session: StoreSession,
   snapshot: string,
   path: string,
+  visitor: EntryVisitor,
+): Promise<void> {
+  // Each restic command first loads the index, so the one for the content starts beside the one for the listing.
+  const dump = session.restic.dump(snapshot, session.signal, toSnapshotPath(path));
+  const starting = dump.next();
+  // Its error counts only if the entry has content.
+  starting.catch(() => {});
+  async function* readContent(): AsyncGenerator<Buffer> {
+    const first = await starting;
+    if (!first.done) yield first.value;
+    yield* dump;
+  }
+  try {
+    await visitEntries(listTree(session, snapshot, path), readContent(), visitor);
+  } finally {
+    await dump.return(undefined);
+  }
+}
+
+async function visitEntries(
+  entries: AsyncIterable<TreeEntry>,
+  content: AsyncIterable<Buffer>,
   { onEntry, onContent }: EntryVisitor,
 ): Promise<void> {
   // The tar of `restic dump` lacks the selected entry itself, hard links, pipes and devices, so those come from the
@@ -79,7 +131,7 @@ export async function scanTree(
   let top: TreeEntry | undefined;
   const inodes = new Map<string, string>();
   const contentless = new Set<string>();
-  for await (const entry of listTree(session, snapshot, path)) {
+  for await (const entry of entries) {
     const hasContent = entry.type === 'file' || entry.type === 'directory' || entry.type === 'symlink';
     if (!top || !hasContent) onEntry(entry, { extents: null });
     top ??= entry;
@@ -88,7 +140,6 @@ export async function scanTree(
     if (entry.inode !== null && !entry.path.includes('\ufffd')) inodes.set(entry.path, entry.inode);
   }
   if (top?.type !== 'file' && top?.type !== 'directory') return;
-  const content = session.restic.dump(snapshot, session.signal, toSnapshotPath(path));
   if (top.type === 'file') return await passContent(content, top, onContent);
   const firstNames = new Map<string, string>();
   let isWanted = false;

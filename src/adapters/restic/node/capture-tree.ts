@@ -108,6 +108,10 @@ class ResticCapture implements TreeCapture {
     return withFaults(this.#copy(options), options.signal);
   }
 
+  confirmUnchanged(): void {
+    if (this.#parent && this.#last) this.#parent = { ...this.#parent, inUse: null };
+  }
+
   finish(signal: AbortSignal, onProgress?: (doneBytes: number, totalBytes: number) => void): Promise<TreeFacts> {
     return withFaults(this.#finish(signal, onProgress), signal);
   }

@@ -25,9 +25,12 @@ const START_SCRIPT = 'exec restic "$@" 3<&0 4>&1 </dev/null >&2';
  * its relay has closed standard error, and the engine waits until nothing holds the output open.
  */
 const RELAY_SCRIPT = 'cat <&3 4>&- 2>/dev/null & exec cat >&4';
-/** The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. */
+/**
+ * The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. restic
+ * would collect garbage twice as often as Go does by default, which takes a tenth of its time on many small files.
+ */
 const RESTIC_COMMAND = [
-  ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2'],
+  ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2', 'GOGC=100'],
   ...['sh', '-c', START_SCRIPT, 'restic', '--insecure-no-password', '--json'],
   ...['-o', 'rest.connections=3', '-o', 'rclone.connections=3'],
 ];
