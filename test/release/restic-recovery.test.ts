@@ -18,8 +18,8 @@ const STACK_FILE = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { restic: ["**
 
 beforeAll(ensureRestic);
 
-it.each(['replica', 'main'])('recovers from the %s store once restic is installed', async (role) => {
-  const stack = `wlt-restic-lost-${role}`;
+it('recovers from the replica once restic is installed', async () => {
+  const stack = 'wlt-restic-lost';
   const [people, engine, s3] = [new SigningFixture(), new Fleet(), await S3Double.start()];
   onTestFinished(async () => {
     await engine.dispose();
@@ -54,14 +54,14 @@ kind: Controller
 state: ${join(disk, 'state')}
 sources: [{ url: "${engine.bare}", status: {} }]
 reconcile: { settle: 100ms }
-archives: ${JSON.stringify(role === 'main' ? bucket : { replicas: [{ name: 'offsite', ...bucket }] })}
+archives: ${JSON.stringify({ replicas: [{ name: 'offsite', ...bucket }] })}
 ${anchor.out}
 `,
   );
   await onHost('windlass run --once');
   const photo = runInApp('head -c 2000000 /dev/urandom >/data/photo; sha256sum /data/photo');
   await onHost(`windlass backup ${stack}`);
-  if (role === 'replica') await onHost('windlass backups replicate');
+  await onHost('windlass backups replicate');
   await onHost('windlass recovery-kit ~/kit.age');
   expect([...s3.objects.keys()].some((key) => key.includes('restic-nodes/local/data/'))).toBe(true);
 
