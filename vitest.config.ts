@@ -9,8 +9,12 @@ const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
 
 // Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
 const native = { ...common, experimental: { viteModuleRunner: false, nodeLoader: false } };
-const shared = { ...native, isolate: false, setupFiles: ['scripts/test/vitest-shared.ts'] };
-const isolated = { ...native, setupFiles: ['scripts/test/vitest-isolated.ts'] };
+// Starting a program copies the page tables of the test's process, which can cost more than the program itself. With huge
+// pages for malloc, these tables are much smaller. The set-up files remove the variable, so no program inherits it.
+// Files that measure their own memory run on Vite or on the engine, and those projects keep the normal pages.
+const hugePages = { env: { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } };
+const shared = { ...native, ...hugePages, isolate: false, setupFiles: ['scripts/test/vitest-shared.ts'] };
+const isolated = { ...native, ...hugePages, setupFiles: ['scripts/test/vitest-isolated.ts'] };
 const onEngine = { ...native, setupFiles: [...isolated.setupFiles, 'scripts/test/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
 // Vite loads these files. Each starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.

@@ -20,6 +20,9 @@ const hooks = registerHooks({
   },
 });
 
+// vitest.config.ts sets this variable for the test's own process, not for the programs that it starts.
+delete process.env['GLIBC_TUNABLES'];
+
 const environment = { ...process.env };
 const directory = process.cwd();
 const umask = process.umask();
