@@ -55,6 +55,7 @@ export function planTreeCapture(
         if ('obstacle' in capture) return capture;
         return {
           copy: (options) => capture.copy(options).catch(fail),
+          confirmUnchanged: () => capture.confirmUnchanged(),
           finish: (...options) => capture.finish(...options).catch(fail),
           close: () => capture.close(),
         };
