@@ -363,7 +363,6 @@ describe('source layout', () => {
       [
         'core/diff/fields.ts',
         'core/diff/job-fixes.ts',
-        'core/plan/renames.ts',
         'core/preview/rebase-desired.ts',
         'core/render/carry-digests.ts',
         'core/render/secrets/private-values.ts',

@@ -5,10 +5,12 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { listMountProviders } from '../../src/core/diff/shared-mounts.ts';
 import { listUpdateWarnings, readUpdateConfig } from '../../src/core/diff/update-config.ts';
+import { findFormerStacks } from '../../src/core/plan/renames.ts';
 import { buildDesired } from '../../src/core/render/desired.ts';
 import { isSetting, readSetting } from '../../src/core/state/service-fields.ts';
 import { listServiceMounts } from '../../src/core/state/service-mounts.ts';
 import { listDefinedUses } from '../../src/core/storage/stack-uses.ts';
+import { SettleWatch } from '../../src/operations/runtime/compose/settle-watch.ts';
 import { deployNodes, stack } from '../operations/reconcile/node-fleet.ts';
 
 const SERVICE = {
@@ -29,11 +31,11 @@ const SERVICE = {
   ],
 };
 
-function resolve(secretValues: string[]) {
+function resolve(secretValues: string[], service: object = SERVICE) {
   const context = { stack: 'app', project: 'app', treeDir: '/tree', projectDir: '/tree', salt: 'salt', secretValues };
   return buildDesired(
     { ...context, files: [], extensions: {}, owners: [], environment: {} },
-    JSON.stringify({ name: 'app', services: { app: SERVICE }, volumes: { database: { name: 'app_database' } } }),
+    JSON.stringify({ name: 'app', services: { app: service }, volumes: { database: { name: 'app_database' } } }),
   );
 }
 
@@ -69,6 +71,40 @@ it('reads the same definition, whichever part of a value is secret', () => {
     }),
     { seed: 43, numRuns: 200 },
   );
+});
+
+it('waits for the next health check of a failing service, although its interval is a secret value', () => {
+  const desired = resolve(['10m0s'], { image: 'web', healthcheck: { test: ['CMD', 'true'], interval: '10m0s' } });
+  expect(desired.services[0].fields['healthcheck.interval']).toMatch(/^~/);
+  const container = { id: 'a', service: 'app', number: 1, name: 'app-app-1', state: 'running', detail: null };
+  const index = { containers: new Map([['app', [{ ...container, health: 'unhealthy', labels: {} }]]]) };
+  let nowMs = 0;
+  const watch = new SettleWatch({ nowMs: () => nowMs }, ['app']);
+  const assessAfter = (minutes: number) => {
+    nowMs = minutes * 60_000;
+    return watch.assess({ resolved: { desired }, index, applied: null }).state;
+  };
+  expect(assessAfter(0)).toBe('waiting');
+  expect(assessAfter(10)).toBe('waiting');
+  expect(assessAfter(11)).toBe('failed');
+});
+
+it.each([
+  ['a path', (name) => ({ volumes: [{ type: 'bind', source: `/srv/${name}`, target: '/data' }] })],
+  ['a variable', (name) => ({ environment: { SITE: name } })],
+])('tells a renamed stack from its twin by %s, whichever stack keeps that value secret', (_what, declare) => {
+  const define = (name: string, secrets: string[] = []) => resolve(secrets, { image: 'web', ...declare(name) });
+  const twin = { stack: 'twin', desired: define('photos') };
+  const secretTwin = { stack: 'secret-twin', desired: define('photos', ['photos']) };
+  const findFormer = (before: string[], after: string[], other: object) =>
+    findFormerStacks(define('nextcloud', after), [
+      other,
+      { stack: 'former', desired: define('nextcloud', before) },
+    ]).map(({ stack }) => stack);
+  expect(findFormer(['nextcloud'], [], twin)).toEqual(['former']);
+  expect(findFormer([], ['nextcloud'], secretTwin)).toEqual(['former']);
+  expect(findFormer([], [], secretTwin)).toEqual(['former']);
+  expect(findFormer(['nextcloud'], ['nextcloud'], secretTwin)).toEqual(['former']);
 });
 
 /** Deploys a stack whose password is `secret`, commits a change, and returns what Windlass plans and does. */

@@ -2,6 +2,7 @@
 // that resemble each other.
 import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
+import { hasSameValue, listFieldPaths } from '../state/service-fields.ts';
 import { listServiceMounts } from '../state/service-mounts.ts';
 
 /** Returns the removed stacks that the new one resembles most. There are several only if they are equally alike. */
@@ -29,8 +30,7 @@ function scoreStacks(before: Desired, after: Desired): number {
     if (successor) {
       continued++;
       keepsImage ||= hasSameImage(service, successor);
-      const fields = Object.entries(service.fields);
-      equalFields += fields.filter(([path, value]) => successor.fields[path] === value).length / (fields.length || 1);
+      equalFields += scoreFields(service, successor);
     } else if (after.services.some((other) => hasSameImage(service, other))) sameImage++;
   }
   const isSameFolder = getFolder(before) === getFolder(after);
@@ -40,6 +40,15 @@ function scoreStacks(before: Desired, after: Desired): number {
   const sharesVolume = before.volumes.some(({ name }) => after.volumes.some((volume) => volume.name === name));
   const size = Math.max(1, before.services.length, after.services.length);
   return (similar + equalFields) / size + 2 * (Number(isSameFolder) + Number(sharesVolume));
+}
+
+/**
+ * Returns the share of a service's fields that its successor keeps. A value that is secret in only one of the two may be
+ * equal, so it counts as half: more than a known difference, and less than a known match.
+ */
+function scoreFields(before: DesiredService, after: DesiredService): number {
+  const scores = listFieldPaths(before).map((path) => Number(hasSameValue(before, after, path) ?? 0.5));
+  return scores.reduce((sum, score) => sum + score, 0) / (scores.length || 1);
 }
 
 /** The project directory as a repository path. */

@@ -15,6 +15,7 @@ type Setting =
   | 'platform'
   | 'network_mode'
   | 'memswap_limit'
+  | `healthcheck.${'interval' | 'timeout'}`
   | `volumes.${string}`
   | `volumes_from.${string}`
   | `deploy.update_config.${string}`
@@ -22,7 +23,7 @@ type Setting =
   | `pre_start.${string}.image`;
 
 const SETTING =
-  /^(?:restart|platform|network_mode|memswap_limit|volumes\.\d+\.(?:type|source|target|read_only|volume\.subpath)|volumes_from\.\d+|deploy\.update_config\.\w+|networks\..+\.ipv[46]_address|pre_start\.\d+\.image)$/;
+  /^(?:restart|platform|network_mode|memswap_limit|healthcheck\.(?:interval|timeout)|volumes\.\d+\.(?:type|source|target|read_only|volume\.subpath)|volumes_from\.\d+|deploy\.update_config\.\w+|networks\..+\.ipv[46]_address|pre_start\.\d+\.image)$/;
 
 export const isSetting = (path: string): path is Setting => SETTING.test(path);
 
@@ -37,6 +38,21 @@ export const listSettings = (service: Definition, pattern: RegExp): readonly str
   Object.keys(service.fields).flatMap(
     (path) => (pattern.test(path) && isSetting(path) && readSetting(service, path)) || [],
   );
+
+/**
+ * Whether two definitions have the same value at `path`. Returns null if that is unknown, because only one of them masks
+ * the value. Which values are masked depends on the secrets of each stack, but equal values always get equal masks.
+ */
+export function hasSameValue(before: Definition, after: Definition, path: string): boolean | null {
+  const [old, current] = [before.fields[path], after.fields[path]];
+  if (old === undefined || current === undefined || old.startsWith('~') === current.startsWith('~'))
+    return old === current;
+  if (!isSetting(path)) return null;
+  const [oldSetting, currentSetting] = [readSetting(before, path), readSetting(after, path)];
+  return oldSetting === null || currentSetting === null ? null : oldSetting === currentSetting;
+}
+
+export const listFieldPaths = ({ fields }: Definition): readonly string[] => Object.keys(fields);
 
 export const readPlatform = (service: Definition): string | undefined => readSetting(service, 'platform') ?? undefined;
 

@@ -4,6 +4,7 @@ import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { parseGoDuration } from '../../../core/diff/update-config.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { readSetting } from '../../../core/state/service-fields.ts';
 import { assessHealth, type Health } from '../../../core/status/health.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -84,7 +85,8 @@ const isFailing = (container: ObservedContainer, nowMs: number): boolean =>
 
 /** The longest time until the next health check has a result. The engine's defaults stand in for the image's values. */
 function getCheckMs({ services }: Desired, service: string): number {
-  const fields = services.find(({ name }) => name === service)?.fields ?? {};
-  const read = (key: string): number => parseGoDuration(fields[`healthcheck.${key}`] ?? '') || 30_000;
+  const definition = services.find(({ name }) => name === service);
+  const read = (key: 'interval' | 'timeout'): number =>
+    parseGoDuration((definition && readSetting(definition, `healthcheck.${key}`)) ?? '') || 30_000;
   return read('interval') + read('timeout');
 }
