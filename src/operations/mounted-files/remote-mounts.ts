@@ -10,14 +10,14 @@ import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mo
 
 /** A source that is on neither host is created by the engine, as it is on a single host. */
 export async function findControllerOnlyMount(
-  { hostFiles, settings, source: git }: Dependencies,
+  { hostFiles, settings }: Dependencies,
   subject: ResolvedStack,
 ): Promise<Fault | null> {
   const { stack, snapshot, resolved } = subject;
   const sides = await hostFiles.getSides?.();
   if (!sides) return null;
   // A restore brings the data of the host roots from its archive.
-  const restored = git.variant?.(snapshot.revision.commit) ? (settings.hostRoots ?? []) : [];
+  const restored = snapshot.origin === 'archive' ? (settings.hostRoots ?? []) : [];
   const delivered = [getStacksDir(settings.stateDir), ...restored];
   const jobMounts = listContainerJobs(subject).flatMap((job) => listJobMounts(job, resolved.desired));
   const sources = [

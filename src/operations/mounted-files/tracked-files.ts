@@ -40,7 +40,7 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
   const ownership = await loadOwnership(deps, subject);
   const generation = state.stack.generations.get(stack.name);
   const replacedByRestore = Object.keys(generation?.folders ?? {});
-  const isFromArchive = Boolean(source.variant?.(snapshot.revision.commit));
+  const isFromArchive = snapshot.origin === 'archive';
   const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;
   const mounts = resolved.desired.services.flatMap((service) => service.mounts);
 

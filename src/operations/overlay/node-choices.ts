@@ -12,7 +12,7 @@ export async function checkNodeChoices(resolution: Resolution): Promise<void> {
   const { layout, defaultedSettings, vars } = stack;
   const { overlay } = deps.hostFiles;
   if (!defaultedSettings || layout.kind !== 'compose' || overlay === null) return;
-  if (deps.source.variant?.(snapshot.revision.commit)) return;
+  if (snapshot.origin === 'archive') return;
   const block = (cause: string, setting: string): void =>
     resolution.block({
       code: 'NODE_OVERLAY_SETTING',

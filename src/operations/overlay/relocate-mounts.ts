@@ -70,7 +70,7 @@ async function planLocations(resolution: Resolution, model: string): Promise<Rea
     if (!leavesRepository(path) || locations.has(path)) continue;
     // A clone gets a private folder instead of the original's.
     locations.set(path, join(treeDir, toOutsidePath(path)));
-    if (isFromArchive(deps, resolution)) continue;
+    if (resolution.snapshot.origin === 'archive') continue;
     const { overlay } = deps.hostFiles;
     resolution.blockUnlessSupplied({
       code: 'PATH_OUTSIDE',
@@ -124,7 +124,7 @@ async function findOverlayMounts(
   const { stack, snapshot, variant } = request;
   const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
   const placed = await placeMounts(
-    { deps, stack, fleet: snapshot.fleet, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
+    { deps, stack, fleet: snapshot.fleet, treeDir, variant, isFromArchive: snapshot.origin === 'archive' },
     sources,
   );
   const { overlay } = deps.hostFiles;
@@ -156,6 +156,3 @@ async function fingerprintFile(
 async function readContent({ hostFiles }: Dependencies, location: string): Promise<Uint8Array | null> {
   return hostFiles.read(location, MAX_CONTENT_BYTES).catch(ignoreCodes('HOST_FILE_REFUSED', 'HOST_FILE_UNREADABLE'));
 }
-
-const isFromArchive = ({ source }: Dependencies, { snapshot }: ResolveRequest): boolean =>
-  Boolean(source.variant?.(snapshot.revision.commit));

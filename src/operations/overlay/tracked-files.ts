@@ -28,7 +28,7 @@ export class OverlayRoot {
   async describe(subject: ResolvedStack): Promise<FilesInput> {
     const deps = this.#deps;
     const directory = this.#directory;
-    const paths = listManagedPaths(deps, subject);
+    const paths = listManagedPaths(subject);
     const tracked = listTrackedFiles(subject, paths);
     const before = this.#relevantRecords(paths, tracked);
     const ownership = await loadOwnership(deps, subject, directory);
@@ -61,7 +61,7 @@ export class OverlayRoot {
 
   /** Compares with the stored records only. */
   isWritten(subject: ResolvedStack): boolean {
-    const paths = listManagedPaths(this.#deps, subject);
+    const paths = listManagedPaths(subject);
     if (paths.length === 0) return true;
     const tracked = listTrackedFiles(subject, paths);
     const written = this.#relevantRecords(paths, tracked);
@@ -79,7 +79,7 @@ export class OverlayRoot {
   ): Promise<void> {
     const deps = this.#deps;
     await rememberOverlay(deps);
-    const paths = listManagedPaths(deps, subject);
+    const paths = listManagedPaths(subject);
     if (paths.length === 0) return;
     const created = await createNewFolders(deps, subject, this.#directory, paths, signal);
     await pinMounts(deps, subject.resolved.desired, created);
@@ -138,8 +138,8 @@ export function openOverlayRoot(deps: Dependencies, stack: string): OverlayRoot 
 }
 
 /** The files of an archive are never written to the overlay. */
-function listManagedPaths({ source }: Dependencies, { snapshot, resolved }: ResolvedStack): readonly string[] {
-  return source.variant?.(snapshot.revision.commit) ? [] : (resolved.desired.overlay?.paths ?? []);
+function listManagedPaths({ snapshot, resolved }: ResolvedStack): readonly string[] {
+  return snapshot.origin === 'archive' ? [] : (resolved.desired.overlay?.paths ?? []);
 }
 
 function listTrackedFiles({ stack }: ResolvedStack, paths: readonly string[]): readonly FileToWrite[] {

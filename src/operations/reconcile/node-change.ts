@@ -37,8 +37,7 @@ export async function checkNodeChange(
   { name, applied, attempt, snapshot, resolved }: EvaluatedStack,
 ): Promise<Fault | null> {
   // A first deploy that has started was allowed before, and a stack that is restored brings its data.
-  if (applied || (attempt && attempt.operation !== 'restore') || deps.source.variant?.(snapshot.revision.commit))
-    return null;
+  if (applied || (attempt && attempt.operation !== 'restore') || snapshot.origin === 'archive') return null;
   const start = `to start empty on purpose, run \`windlass apply ${name} --without-data\``;
   const refuse = (from: string, data: readonly string[], cure: string): Fault =>
     new Fault(

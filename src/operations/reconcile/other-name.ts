@@ -23,7 +23,7 @@ export async function checkOtherName(deps: Dependencies, evaluated: EvaluatedSta
   const { name, applied, attempt, snapshot, index, resolved } = evaluated;
   const { project, swarm } = resolved.desired;
   if (applied || attempt || swarm || listProjectContainers(index, project).length > 0) return null;
-  if (deps.source.variant?.(snapshot.revision.commit)) return null;
+  if (snapshot.origin === 'archive') return null;
   for (const other of index.containers.keys()) {
     const containers = listProjectContainers(index, other);
     const id = formatStackId(other, getNodeName(name));

@@ -34,7 +34,7 @@ export async function checkRenamedData(
   const { name, snapshot } = evaluated;
   const formers = listFormerNames(evaluated, listRemovedFromGit(deps, outgoing));
   // A stack that is restored from an archive brings its own data and secrets.
-  if (formers.length === 0 || deps.source.variant?.(snapshot.revision.commit)) return null;
+  if (formers.length === 0 || snapshot.origin === 'archive') return null;
   const from = formers.map(({ stack }) => stack);
   for (const former of formers) {
     let lost: readonly LostData[];
@@ -72,7 +72,7 @@ export function checkSecondCopy(deps: Dependencies, evaluated: EvaluatedStack, o
       !outgoing.pruned.some((pruned) => pruned.stack === stack) &&
       listWorkloads(evaluated.index, project).some(({ isRunning }) => isRunning),
   );
-  if (!former || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
+  if (!former || evaluated.snapshot.origin === 'archive') return null;
   return new Fault(
     'STACK_RENAMED',
     `stack ${evaluated.name} looks like a rename of ${former.stack}, which ${former.prune ? 'is not pruned in this run' : 'has `prune: false`'}, so both would run`,

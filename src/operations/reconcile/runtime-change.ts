@@ -81,7 +81,7 @@ export async function checkRuntimeData(
   { name, applied, attempt, snapshot, resolved, index }: EvaluatedStack,
 ): Promise<Fault | null> {
   // A first deploy that has started was allowed before, and a stack that is restored brings its data.
-  if (applied || attempt || deps.source.variant?.(snapshot.revision.commit)) return null;
+  if (applied || attempt || snapshot.origin === 'archive') return null;
   const findOrphan = (volume: string) => deps.state.volume.orphaned.get(toVolumeKey(name, volume));
   const findNodes = (volume: string) => findOrphan(volume)?.swarmNodes;
   // Another manager can deploy the stack, but cannot show the volumes that Compose left on this engine.

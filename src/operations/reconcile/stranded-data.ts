@@ -21,7 +21,7 @@ const MAX_FILES_SEARCHED = 10_000;
  */
 export async function checkStrandedData(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   // A stack restored from an archive brings its own data and secrets.
-  if (evaluated.diff.changes.length === 0 || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
+  if (evaluated.diff.changes.length === 0 || evaluated.snapshot.origin === 'archive') return null;
   try {
     return (
       checkLostSecrets(deps, evaluated) ??

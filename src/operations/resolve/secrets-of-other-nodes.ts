@@ -13,8 +13,8 @@ import type { Resolution } from './resolution.ts';
 export async function checkSecretsOfOtherNodes(resolution: Resolution, secrets: readonly SecretRef[]): Promise<void> {
   const { deps, snapshot, secretUse } = resolution;
   const { vault } = deps;
-  // A restore brings its own secrets. Its commit is not stored yet while it is being planned.
-  if (!vault || secretUse === 'closed' || deps.source.variant?.(snapshot.revision.commit)) return;
+  // A restore brings its own secrets.
+  if (!vault || secretUse === 'closed' || snapshot.origin === 'archive') return;
   for (const owner of new Set(secrets.map(({ stack }) => stack))) {
     const own = secrets.filter(({ stack, scopes }) => stack === owner && scopes[0] === `stack/${owner}`);
     if (own.length === 0) continue;

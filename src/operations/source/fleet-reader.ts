@@ -19,6 +19,11 @@ export const MAX_SPEC_BYTES = 1024 * 1024;
 const MAX_CACHED_SNAPSHOTS = 3;
 
 export interface FleetSnapshot {
+  /**
+   * `archive` marks a synthetic commit, which Windlass builds for a restored stack or for the copy of a drill or
+   * rehearsal. Such a stack brings its own files, data and secrets, so many checks of a commit from git do not apply.
+   */
+  readonly origin: 'git' | 'archive';
   readonly revision: Revision;
   readonly listing: Listing;
   readonly fleet: LoadedFleet;
@@ -61,6 +66,7 @@ export class FleetReader {
   async #load(commit: string, earlier?: SubmoduleReader): Promise<FleetSnapshot> {
     const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);
+    const origin = source.variant?.(commit) ? 'archive' : 'git';
     const submodules = earlier ?? new SubmoduleReader(this.#deps, await source.list(commit), this.submoduleWaitMs);
     const { listing } = submodules;
     const reader = new RequestReader(this.#deps, hostFiles, this.#compose, submodules);
@@ -71,9 +77,10 @@ export class FleetReader {
       // An archive may come from a machine with an overlay.
       hasOverlay:
         (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) ||
-        Boolean(source.variant?.(commit) || settings.lacksHost),
+        origin === 'archive' ||
+        Boolean(settings.lacksHost),
       // Unread files are not reported for a commit that was built from an archive, because nobody could correct them.
-      reportsUnreadFiles: !source.variant?.(commit),
+      reportsUnreadFiles: origin === 'git',
       overlayNodes: [...(nodePorts ?? [])].flatMap(([node, ports]) => (ports.hostFiles.isOverlayOnNode ? node : [])),
       ...(settings.acceptsAnyNode
         ? {}
@@ -95,6 +102,7 @@ export class FleetReader {
     if (submodules.listing !== listing) return this.#load(commit, submodules);
     storeNameRecords(state, step.value);
     const snapshot: FleetSnapshot = {
+      origin,
       revision: {
         source: source.spec.name,
         ref: source.spec.ref.startsWith('refs/') ? source.spec.ref : `refs/heads/${source.spec.ref}`,

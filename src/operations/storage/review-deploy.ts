@@ -49,7 +49,7 @@ export interface DeployReview {
 /** A restore switches the storage itself, and reports that. */
 export const isRestoring = (deps: Dependencies, { name, applied, attempt, snapshot }: EvaluatedStack): boolean =>
   attempt?.operation === 'restore' ||
-  (applied?.revision !== snapshot.revision.commit && Boolean(deps.source.variant?.(snapshot.revision.commit))) ||
+  (applied?.revision !== snapshot.revision.commit && snapshot.origin === 'archive') ||
   findUnfinishedRestore(deps, name) !== null;
 
 /** Swarm keeps the running tasks if only these fields of their service change. */

@@ -58,10 +58,7 @@ export class TakeoverReviewer {
     const { snapshot, resolved, diff, applied, attempt } = evaluated;
     const unknown = new Map<Change, Workload>();
     // A restore replaces the stack on purpose, and a deploy that has changed containers was reviewed before.
-    if (
-      this.#deps.source.variant?.(snapshot.revision.commit) ||
-      (attempt?.touched && attempt.digest === resolved.desired.digest)
-    )
+    if (snapshot.origin === 'archive' || (attempt?.touched && attempt.digest === resolved.desired.digest))
       return unknown;
     if (diff.changes.some(({ cause }) => cause === 'foreign-project')) return unknown;
     const hasLostFiles = listLostFiles(evaluated).length > 0;

@@ -16,8 +16,7 @@ export function storeOutline(
   lookup: Lookup,
 ): void {
   // An archive has the files of another time, and after an error the file may not have been decrypted.
-  if (deps.source.variant?.(snapshot.revision.commit) || diagnostics.some(({ severity }) => severity === 'error'))
-    return;
+  if (snapshot.origin === 'archive' || diagnostics.some(({ severity }) => severity === 'error')) return;
   const { envOutlines } = deps.state.source;
   const id = toOutlineId(deps, path);
   const variables = outlineEnvFile(file.text, file.values, (name) => lookup(name) !== undefined);
