@@ -10,6 +10,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { stopService } from '../runtime/compose/stop-service.ts';
 import { findDeployedVersion } from './version-history.ts';
 
 /** Lists the one-shots that have completed in an earlier deploy of the evaluated version. */
@@ -49,9 +50,10 @@ export async function excuseFailedOneShots(
       continue;
     // A restart policy would otherwise repeat the one-shot for ever.
     const index = await observer.observeStacks([resolved.desired]);
-    for (const container of listProjectContainers(index, resolved.desired.project))
-      if (container.service === service && RUNNING.has(container.state))
-        await deps.engine.stop(container.id, step.signal);
+    const running = listProjectContainers(index, resolved.desired.project).filter(
+      (container) => container.service === service && RUNNING.has(container.state),
+    );
+    await stopService({ deps, signal: step.signal }, running, 'halt');
     deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
     const warning = `${deps.redact(message)}; the ${evaluated.rolledBackFrom ? 'rollback' : 'restore'} goes on, because this one-shot has completed for that version before`;
     const revision = snapshot.revision.commit;

@@ -11,7 +11,7 @@ const POLL_MS = 500;
 const CLAIM_EXPIRY_MS = 5_000;
 
 /** Each node has its own lease, so that none waits for another. */
-export const toDrillLease = (node: string): string => formatStackId('@drill', node);
+const toDrillLease = (node: string): string => formatStackId('@drill', node);
 
 export const toOpenLease = (copy: string): string => `${copy}/@open`;
 
