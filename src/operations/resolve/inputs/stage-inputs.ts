@@ -379,7 +379,7 @@ function isActive(parts: readonly ServicePart[], enabled: readonly string[]): bo
 function blockIfVanished(resolution: Resolution, { path, place }: FileReference): void {
   const { deps, stack, snapshot } = resolution;
   // An archive brings the files that the stack had when it was backed up.
-  if (deps.source.variant?.(snapshot.revision.commit)) return;
+  if (snapshot.origin === 'archive') return;
   if (!deps.store.applied(stack.name)?.desired.hostDotenvFiles?.includes(path)) return;
   resolution.block({
     code: 'ENV_FILE_VANISHED',
