@@ -132,6 +132,11 @@ describe('diagnostics', () => {
     ],
     ['a build that leaves it', { ...app('build: $X'), 'shop/.env': 'X=../..' }, ['PATH_OUTSIDE']],
     ['an env file that leaves it', { ...app('env_file: $X/a'), 'shop/.env': 'X=../..' }, ['PATH_OUTSIDE']],
+    [
+      'an env file that leaves it, behind a folder named ~',
+      { ...app('', 'include: [$X]'), 'shop/.env': 'X=~/a.yaml', 'shop/~/a.yaml': other('env_file: ../../../a') },
+      ['PATH_OUTSIDE'],
+    ],
     ['HOME in vars', { ...app(''), ...stackFile('vars: { HOME: /srv }') }, ['?VAR_IGNORED']],
   ])('for %s', async (_name, files, codes) => {
     sim.source.push(files);

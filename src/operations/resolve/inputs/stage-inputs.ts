@@ -187,11 +187,22 @@ class InputWalker {
   }
 
   /** The paths of a link's files, without the remote ones. */
-  #locateFiles({ files, place }: FileLink, scope: Scope): string[] {
+  async #locateFiles({ files, place }: FileLink, scope: Scope): Promise<string[]> {
     const local = files.filter((file) => !isRemote(expand(file, scope)));
     this.#hasRemoteFiles ||= local.length < files.length;
     this.#hasVariableFiles ||= files.some((file) => file.includes('$'));
-    return local.map((file) => this.#locate(file, scope, place));
+    const paths: string[] = [];
+    for (const file of local) paths.push((await this.#findBelowTilde(file, scope)) ?? this.#locate(file, scope, place));
+    return paths;
+  }
+
+  /** Compose 2 takes a `~` at the start of a Compose file's path as the name of a folder. Returns such a file from git. */
+  async #findBelowTilde(written: string, scope: Scope): Promise<string | null> {
+    const { treeDir, tracked } = this.#resolution;
+    const text = expand(written, scope);
+    const path = text.startsWith('~') ? locatePath(text, scope.base, treeDir) : null;
+    const target = path && !path.startsWith('/') ? await tracked.followLinks(path) : null;
+    return target !== null && tracked.get(target) ? path : null;
   }
 
   /** Later files override earlier ones, and `parent` overrides them all. */
@@ -253,7 +264,7 @@ class InputWalker {
   async #visitInclude(include: Include, scope: Scope, ancestors: readonly string[]): Promise<void> {
     const { place, projectDirectory } = include;
     this.#hasRemoteFiles ||= include.isAmbiguous;
-    const paths = this.#locateFiles(include, scope);
+    const paths = await this.#locateFiles(include, scope);
     const [first] = paths;
     if (first === undefined || ancestors.includes(first)) return;
     const base = projectDirectory === undefined ? dirname(first) : this.#locate(projectDirectory, scope, place);
@@ -277,7 +288,7 @@ class InputWalker {
     if (link) {
       const service = expand(link.service, scope);
       if (link.files.length === 0) inherited.push(...(await this.#listParts(document, service, scope, visited)));
-      for (const path of this.#locateFiles(link, scope))
+      for (const path of await this.#locateFiles(link, scope))
         for (const parent of await this.#parse(path, link.place))
           inherited.push(...(await this.#listParts(parent, service, { ...scope, base: dirname(path) }, visited)));
     }
