@@ -1,4 +1,5 @@
-// Defines the building blocks of a plan: targets, steps, barriers and cell results.
+// Defines the building blocks of a plan: targets, steps, barriers and cell results. Each phase of a plan applies its
+// steps to its targets. One step applied to one target is called a cell.
 import type { PlanCache } from './cache.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json | undefined };
@@ -23,7 +24,7 @@ export interface Check {
 
 /** The context passed to every method of a step. */
 export interface StepContext {
-  /** Aborted when the run is cancelled and when the cell's deadline passes; the work must then end. */
+  /** Aborted when the run is cancelled and when the step's `deadlineMs` passes. The work must then end. */
   readonly signal: AbortSignal;
   readonly cache: PlanCache;
   /** True after a step has executed, when cached values are stale and must be reloaded. */
@@ -44,7 +45,7 @@ export interface Step<P = unknown> {
   readonly name: string;
   readonly title?: string;
   readonly touches: Touches;
-  /** The time limit for the whole cell, from `applicable` to `verify`. */
+  /** The time limit for this step on one target. It covers all methods together, from `applicable` to `verify`. */
   readonly deadlineMs?: number;
   /** Returns whether the step applies to the target. It must have no side effects. */
   applicable(ctx: StepContext, target: Target<P>): Awaitable<boolean>;
@@ -59,7 +60,7 @@ export interface Step<P = unknown> {
   verify?(ctx: StepContext, target: Target<P>): Awaitable<void | boolean | Check>;
 }
 
-/** An invariant over all cells of a phase; throws when it does not hold. */
+/** Checks an invariant over the results of all steps on all targets of a phase, and throws if it does not hold. */
 export interface Barrier {
   readonly name: string;
   evaluate(ctx: StepContext, phaseName: string, results: readonly CellResult[]): Awaitable<void>;

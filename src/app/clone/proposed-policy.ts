@@ -1,4 +1,5 @@
-// Finds a proposed policy version on a remote, so that an admin can sign it without checking out its branch.
+// Finds a proposed policy version on a remote, so that an admin can sign it without checking out its branch. A proposal
+// is a file for the next version of the signing policy, in a branch, pull request or tag of the remote.
 import { toSafeLine } from '../../core/escape-text.ts';
 import { hashFileBytes, type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import { UsageError } from '../../core/usage-error.ts';
@@ -6,21 +7,24 @@ import type { RemoteRef } from '../../ports/clone-remote.ts';
 import type { CloneAuthority } from './authority.ts';
 import type { CloneService } from './clone-service.ts';
 
-/** Anyone who can push can add proposals, and each one costs a read. */
+/**
+ * The limit on how many different files for the next policy version are read from the remote's refs. Anyone who can
+ * push could add any number of such files.
+ */
 const MAX_PROPOSALS = 50;
 
 export interface ProposedPolicy {
   readonly version: PolicyVersion;
-  /** The commits of the refs that hold this file. */
+  /** The commits of the remote refs that hold this proposed policy file. */
   readonly commits: readonly string[];
-  /** The first of those refs. */
+  /** The first remote ref that holds the file. Branches come before other refs. */
   readonly ref: RemoteRef;
 }
 
 export const findRemoteBranch = (refs: readonly RemoteRef[], fullName: string): RemoteRef | undefined =>
   refs.find(({ kind, name }) => kind === 'branch' && `refs/heads/${name}` === fullName);
 
-/** Reports whether a remote branch or pull request holds exactly this file. */
+/** Reports whether a remote branch or pull request has the same file for policy version `number` as `commit` has. */
 export async function isPolicyPublished(
   { clone }: CloneService,
   refs: readonly RemoteRef[],
@@ -34,7 +38,8 @@ export async function isPolicyPublished(
 
 /**
  * Returns the one valid successor of the policy in `authority`, or null if there is none. Branches take precedence,
- * because pull request refs and tags outlive an abandoned proposal. `sha256` is a digest prefix that selects among all.
+ * because pull request refs and tags outlive an abandoned proposal. If `sha256` is given, only files whose digest
+ * starts with it count, in any kind of ref.
  */
 export async function findProposedPolicy(
   { clone }: CloneService,

@@ -1,5 +1,6 @@
-// Gives the loader and the resolver of a preview placeholders in place of host files and decrypted files. Of the host,
-// only the existence and kind of a path are asked.
+// The preview of a pull request must not see the contents of host files or encrypted files. These ports give its loader
+// and resolver made-up contents instead, with a placeholder for each value. The preview learns only whether a path on
+// the host exists, and what kind it is.
 
 import { basename, resolve } from 'node:path';
 import { computeBlobOid } from '../../core/blob-oid.ts';
@@ -24,9 +25,9 @@ const MAX_SCANNED_FILES = 20;
 /** What all placeholder ports of one preview share. */
 export interface PlaceholderScope {
   readonly placeholders: Placeholders;
-  /** The restricted source. */
+  /** Reads files from git, within the limit that a preview has on the bytes it reads. */
   readonly source: Pick<Source, 'blob'>;
-  /** The merged commit. */
+  /** The files of the commit that merging the pull request would create. */
   readonly listing: Listing;
   /** The tracked branch, as the controller has loaded it with the real values. */
   readonly realFleet: LoadedFleet;
@@ -35,18 +36,24 @@ export interface PlaceholderScope {
 export class PlaceholderPorts {
   readonly hostFiles: HostFiles;
   readonly providers: NonNullable<Dependencies['providers']>;
-  /** The files of which not even the variables are known. */
+  /**
+   * The paths of the files for which the preview had to guess which variables they set. These are host files without an
+   * up-to-date outline (the stored list of a file's variables), and encrypted files that are not in dotenv format.
+   */
   readonly guessed = new Set<string>();
-  /** The variables of the host files that were asked for. */
+  /** The names of the variables in the host files that the preview asked for, taken from the files' outlines. */
   readonly hostVariables = new Set<string>();
-  /** The ciphertext of each encrypted file that was asked for, by path. */
+  /** The ciphertext of each encrypted file that the preview asked for, by path. */
   readonly encrypted = new Map<string, string>();
   readonly #real: Dependencies;
   readonly #scope: PlaceholderScope;
   readonly #visible: readonly string[];
   readonly #stats = new Map<string, Promise<HostFileStat | null>>();
 
-  /** `real` are the unrestricted dependencies of a node. The deployed stack uses `knownPaths`. */
+  /**
+   * `real` are the unrestricted dependencies of a node. `knownPaths` are host paths that the deployed stack already
+   * uses, so the preview may ask whether they exist.
+   */
   constructor(real: Dependencies, scope: PlaceholderScope, knownPaths: readonly string[] = []) {
     const { overlay, isOverlayOnNode = false, allowedDirectories } = real.hostFiles;
     this.#real = real;

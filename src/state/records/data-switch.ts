@@ -1,4 +1,5 @@
-// The journal of a restore's switch from the live data to the staged data.
+// The journal of a restore's switch. A restore first unpacks the archive into a staging location. The switch then moves
+// the live data aside, and moves the staged data into its place.
 import type { Generation } from '../../core/render/variant.ts';
 import type { DataLocation } from '../../ports/data-mover.ts';
 import type { Written } from '../../ports/files.ts';
@@ -15,7 +16,10 @@ export interface SwitchTarget {
   readonly create?: NewVolume;
   /** Paths below a live folder that the restore does not replace. They are moved into the restored folder. */
   readonly keeps?: readonly string[];
-  /** The globs of the paths that backups leave out. The previous ones are added to the restored data. */
+  /**
+   * The globs of the paths that backups leave out. The archive lacks the matching files, so the switch adds them to the
+   * restored data from the previous contents of `live`.
+   */
   readonly excluded?: readonly string[];
 }
 
@@ -29,11 +33,11 @@ export interface SparedData {
 export interface DataMove {
   readonly from: DataLocation;
   readonly to: DataLocation;
-  /** The index of the move's target. */
+  /** The index in `DataSwitch.targets` of the target that this move belongs to. */
   readonly target: number;
   /** `retain` moves data out of a live location. `place` and `keep` move data into one. */
   readonly role: 'retain' | 'place' | 'keep';
-  /** Limits a `keep` to the paths that match. It leaves `from` complete, so a rollback has nothing to undo. */
+  /** Limits a `keep` move to the matching paths. Such a move leaves `from` complete, so a rollback need not undo it. */
   readonly globs?: readonly string[];
   /** Each state is stored before its work begins. From `clearing` on, the old contents of `to` may be gone. */
   readonly state: 'pending' | 'clearing' | 'renaming' | 'copying' | 'renamed' | 'copied' | 'skipped';
@@ -44,23 +48,29 @@ export interface DataUser {
   readonly id: string;
   readonly name: string;
   readonly project: string;
-  /** The state and restart policy to return it to. */
+  /** The state and restart policy that the container gets back after the switch. */
   readonly state: 'running' | 'paused' | 'stopped';
   readonly restart: string;
 }
 
 export interface DataSwitch {
   readonly targets: readonly SwitchTarget[];
-  /** The stack's data locations after the switch. It lists the data that cannot have its declared name. */
+  /**
+   * Says where the stack's volumes and folders are after the switch, for each one that cannot have the name or path
+   * that the Compose file declares. Null if all are where they are declared.
+   */
   readonly generation: Generation | null;
   /** The live volumes that the switch creates. */
   readonly created: readonly string[];
-  /** The records of the tracked files in the live folders, which describe the previous data. */
+  /** The records of the git-tracked files in the live folders before the switch. A rollback puts the records back. */
   readonly written: Written;
-  /** The containers that are still to be brought back, in start order. */
+  /** The containers that have yet to get back the state they had before the switch, in start order. */
   readonly users: readonly DataUser[];
   readonly moves: readonly DataMove[];
-  /** The replaced volumes and folders whose excluded paths the switch cannot reach. They never expire. */
+  /**
+   * The replaced volumes and folders that hold paths which backups leave out, and from which the switch cannot carry
+   * those paths over. The paths exist nowhere else, so these volumes and folders are kept until the user removes them.
+   */
   readonly unkept?: readonly string[];
   readonly spared?: readonly SparedData[];
   /** The moves of the rollback, once it has begun. */

@@ -50,18 +50,21 @@ export function openHelperContainerTransport(options: {
   readonly client: ApiClient;
   /** An image that contains GNU tar. It is never pulled. */
   readonly image: string | null;
-  /** Provides the image for all that `image` cannot do. Returns null if there is none. */
+  /**
+   * Provides the built-in helper image, or null if there is none. That image runs tar if `image` cannot, and is the
+   * first choice for all other programs.
+   */
   readonly ensureNodeImage: () => Promise<string | null>;
   readonly stallMs: number;
 }): HelperTransport {
   const { helpers, client, stallMs } = options;
-  /** The images for tar and for other programs, as the last checks have selected them. */
+  /** `image` runs tar, and `commandImage` runs other programs. `selectImage` and `canRunCommands` update them. */
   let image = options.image ?? '';
   let commandImage = image;
   const gnuTarByImage = new Map<string, boolean>();
   let hasCommands = false;
 
-  /** Passes on what `use` yields, and removes the container however that ends. */
+  /** Starts a helper container and passes on what `use` yields. The container is removed even if `use` fails. */
   async function* withHelper<T>(
     spec: HelperSpec,
     processOptions: ProcessOptions,
@@ -80,7 +83,10 @@ export function openHelperContainerTransport(options: {
     }
   }
 
-  /** `subject` ends the message of a failure, as in "cannot sync the volume data". */
+  /**
+   * Streams what the command prints in a helper container. `subject` says what the command does, such as "sync the
+   * volume data". If the command fails, the error reads "cannot SUBJECT: REASON".
+   */
   const streamCommand = (
     spec: HelperSpec,
     command: Command,
@@ -111,7 +117,7 @@ export function openHelperContainerTransport(options: {
     return output.toString();
   }
 
-  /** Returns what the command prints, or null if it does not work in that image. */
+  /** Returns what the command prints, or null if the command does not work in the image `candidate`. */
   const probe = (candidate: string, command: Command, signal: AbortSignal): Promise<string | null> =>
     runCommand(
       { image: candidate, binds: [], capabilities: [] },
@@ -214,7 +220,8 @@ export function openHelperContainerTransport(options: {
       return streamCommand(spec, command, describeRun(command, location), signal);
     },
     async flush(location, signal) {
-      // An image with nothing but tar can stage data, but is never used for a switch.
+      // An image with nothing but tar cannot run `sync`. Skipping the flush is safe, because such an image only unpacks
+      // data into a staging location, and is never used to replace live data.
       if (await canRunCommands(signal)) await changeLocation('sync', location, ['sync', '-f', MOUNT_POINT], signal);
     },
     read(location, { exclude, hasLargeRecords, ...readOptions }) {

@@ -1,4 +1,5 @@
-// Chooses the nodes of a declaration: its own `node` or `nodes`, else the node of its folder, else the fleet's default.
+// Chooses the nodes that a stack runs on: its own `node` or `nodes`, else the node that fleet.yaml assigns to its
+// folder, else the fleet's default.
 import { LOCAL_NODE } from '../../state/placement.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { matchGlob, matchGlobs } from '../glob.ts';
@@ -12,7 +13,10 @@ import { STACK_NAME } from './file-names.ts';
 
 export interface NodeSelection {
   readonly node: string;
-  /** `guessed` if an error hides the node, and `unconfigured` if the settings lack it. Either stack is broken. */
+  /**
+   * `guessed` if an error in the stack's file or in fleet.yaml leaves the node uncertain, and `unconfigured` if
+   * windlass.yaml does not list the node. In both cases the stack is broken.
+   */
   readonly nodeStatus: 'certain' | 'guessed' | 'unconfigured';
   readonly diagnostics: readonly Diagnostic[];
 }
@@ -29,7 +33,7 @@ export interface NodeFolder {
   readonly path: Path;
 }
 
-/** Returns one selection per copy, in the order of deployment. */
+/** Returns one selection for each node that the stack runs on, in the order in which the stack is deployed to them. */
 export function selectNodes(ctx: LoadContext, document: Document<'Stack'> | null, folder: string): NodeSelection[] {
   const { fleet } = ctx;
   const isReadable = !document || document.value !== null;
@@ -62,7 +66,10 @@ export function selectNodes(ctx: LoadContext, document: Document<'Stack'> | null
   return inherited.map(({ node, path }) => select(node, () => fleet.place(path), isReadable));
 }
 
-/** The innermost node folder at or above `start`. A node's own `folders` win over `nodeFolders`. */
+/**
+ * Finds the innermost folder at or above `start` that fleet.yaml assigns to a node. A node's own `folders` win over
+ * `nodeFolders`.
+ */
 export function findNodeFolder({ nodes = {}, nodeFolders = [] }: Fleet, start: string): NodeFolder | null {
   for (let folder = start; ; folder = dirname(folder)) {
     for (const [node, { folders = [] }] of Object.entries(nodes))
@@ -103,7 +110,7 @@ export function checkFleetNodes({ tree, input }: LoadContext, fleet: Document<'F
   return diagnostics;
 }
 
-/** Also reads an invalid document, so it ignores what is not a node name. */
+/** Lists the names in `node` or `nodes`. The document may be invalid, so values that are not node names are ignored. */
 function listNamedNodes({ node, nodes }: NodeFields): { node: string; path: Path }[] {
   const written = Array.isArray(nodes)
     ? nodes.map((name: unknown, index) => ({ name, path: ['nodes', index] }))
@@ -115,7 +122,10 @@ function listNamedNodes({ node, nodes }: NodeFields): { node: string; path: Path
   );
 }
 
-/** A syntax error must not make a stack of another node look like a duplicate of a local one. */
+/**
+ * Finds the node in the text of a stack's file that does not parse. Otherwise a syntax error could make a stack of
+ * another node look like a duplicate of a local stack with the same name.
+ */
 const guessNodeFields = (text: string): NodeFields => ({
   node: /(?:^|[{,] *)nodes?: *\[? *["']?([a-z0-9][a-z0-9_-]*)/m.exec(text)?.[1],
 });
