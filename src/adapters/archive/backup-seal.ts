@@ -8,7 +8,10 @@ import { decryptWithAge, deriveAgeRecipient, encryptToBytes } from '../vault/age
 import type { AgeIdentitySource } from '../vault/identity.ts';
 import { type SigningKey, verifyManifestSignature } from './signing.ts';
 
-/** Anyone who can push decides what a stack's archive holds, so its signature must not pass for one of these. */
+/**
+ * Prefixes the bytes that are signed for a controller backup. The same key signs the archives of stacks, whose content
+ * anyone who can push decides, so the signature of such an archive must not pass for that of a controller backup.
+ */
 const withContext = (bytes: Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from('windlass-controller-backup-v1\0'), bytes]);
 

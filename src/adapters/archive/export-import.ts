@@ -34,7 +34,7 @@ export interface ArchiveImportOptions {
   readonly onBytes?: OnBytes;
   /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
-  /** The archive ID that a request pins. A file that contains another archive is rejected. */
+  /** The ID of the archive that the caller expects. A file that contains another archive is rejected. */
   readonly expectedId?: string;
 }
 
@@ -92,7 +92,10 @@ const listTrees = (parsed: ParsedArchive | ParsedGroup): readonly NodePayload[] 
     ? []
     : parsed.manifest.payloads.filter(isNodePayload).filter(({ format }) => format === 'restic');
 
-/** A dump or a tar is exported as a blob, wherever it is stored. */
+/**
+ * Lists the blobs that an export contains as files: all payloads except restic snapshots. A dump or a tar counts even
+ * if it is stored in a restic repository.
+ */
 function listPlainBlobs(parsed: ParsedArchive | ParsedGroup): readonly BlobRef[] {
   const trees = new Set(listTrees(parsed).map(({ blob }) => blob.digest));
   return listManifestBlobs(parsed).filter(({ digest }) => !trees.has(digest));
@@ -176,7 +179,10 @@ export async function importArchive(
   }
 }
 
-/** restic copies only what the signed tree IDs lead to, and checks each piece against its digest. */
+/**
+ * Copies an archive's restic snapshots from the imported file into the store's repositories. restic copies only what
+ * the tree IDs in the signed manifest lead to, and checks each piece against its digest.
+ */
 async function importTrees(
   { repositories }: ArchiveStore,
   parsed: ParsedArchive | ParsedGroup,

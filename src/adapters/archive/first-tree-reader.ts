@@ -8,7 +8,10 @@ export function combineTreeReaders(given: readonly (TreeReader | undefined)[]): 
   const [first] = readers;
   if (first === undefined || readers.length === 1) return first;
 
-  /** A store that cannot be reached may have the snapshot, so its error is thrown unless another one has it. */
+  /**
+   * Finds the first store that has the snapshot. An unreachable store might have it, so that store's error is thrown
+   * unless another store has the snapshot.
+   */
   async function search(...query: Parameters<TreeReader['locate']>) {
     const errors: unknown[] = [];
     for (const reader of readers)
@@ -23,7 +26,7 @@ export function combineTreeReaders(given: readonly (TreeReader | undefined)[]): 
     return null;
   }
 
-  /** If no store has the snapshot, the first one reports that. */
+  /** Returns the reader that has the snapshot. If none has it, the first reader is returned and reports it missing. */
   const choose = async ({ restic }: PayloadRecord, signal?: AbortSignal): Promise<TreeReader> =>
     (restic && (await search(restic, signal))?.reader) ?? first;
 

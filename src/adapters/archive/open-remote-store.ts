@@ -42,7 +42,8 @@ export function openRemoteStore(
   readonly store: ArchiveStore;
   readonly encryption: StoreEncryption | null;
   /**
-   * New snapshots go to the first. An encrypted store has a second one, for the snapshots from before it was encrypted.
+   * Opens the files of the store's restic repositories. New snapshots go to the first entry. An encrypted store has a
+   * second entry, for the snapshots from before it was encrypted.
    */
   readonly repositories: readonly [OpenRepositoryFiles, ...OpenRepositoryFiles[]];
 } {
@@ -59,7 +60,7 @@ export function openRemoteStore(
   return { store, encryption, repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder)] };
 }
 
-/** Throws unless this controller can list the store, and write and delete in it. It creates no key. */
+/** Throws unless this controller can list the store, and write and delete in it. It creates no encryption key. */
 export async function probeRemoteStore(
   config: S3StoreLocation | SftpStoreLocation,
   deps: RemoteStoreDependencies,

@@ -72,7 +72,8 @@ export function verifyManifestSignature(
   }
   if (!isValid) throw signatureFault('does not match its manifest');
   if (trusted !== null && !trusted.includes(publicKey))
-    // After the loss of its controller, the archive may be the only place that still has the key.
+    // The message includes the whole public key. If the controller that signed is lost, the archive may be the only
+    // place that still has that key.
     throw signatureFault(`was made by an untrusted key (${computeSigningKeyId(publicKey)}): ${publicKey}`);
   return publicKey;
 }

@@ -23,7 +23,8 @@ const LOCK_STATEMENTS = {
 
 /** Returns null if the lock is already held. Creates the file if needed. */
 export async function tryLock(path: string, mode: keyof typeof LOCK_STATEMENTS = 'single'): Promise<HeldLock | null> {
-  // SQLite's calls are synchronous. A network share answers this call from no cache, so a hung one is waited for here.
+  // SQLite's calls are synchronous, so a hung network share would block the whole process. A share never answers
+  // `statfs` from a cache, so this call waits for the share without blocking.
   await statfs(dirname(path)).catch(() => {});
   const database = new DatabaseSync(path, { timeout: 0 });
   try {

@@ -5,7 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const SLICE_BYTES = 32 * 1024;
 /** Timers fire late, so a transfer may catch up on this much time. */
 const CATCH_UP_MS = 100;
-/** The most uploads that share the limit. restic sends five files at once, beside its lock and the store's markers. */
+/**
+ * The most uploads that share the bandwidth limit. restic sends five files at once, and its lock file and the store's
+ * marker objects come on top.
+ */
 const MAX_PARALLEL_UPLOADS = 8;
 
 /** Parallel uploads share the limit, and take turns slice by slice. */

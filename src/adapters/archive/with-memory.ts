@@ -3,9 +3,15 @@
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoreMemory } from '../../ports/archive-store.ts';
 
-/** One archive proves that this is the same store. More allow for those that something else removes. */
+/**
+ * How many of the store's archive IDs are remembered. Finding one of them proves that this is the same store. The
+ * others are spares, in case something else removes archives.
+ */
 const MAX_REMEMBERED = 50;
-/** The blobs of a backup share a check for this long. A manifest always gets its own. */
+/**
+ * How long one check that the store is still there covers further writes of blobs. Writing a manifest always checks
+ * again.
+ */
 const CHECK_VALID_MS = 5_000;
 
 export interface StoreIdentity {
@@ -54,7 +60,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     if (performance.now() - checkedAtMs > CHECK_VALID_MS) await assertPresent();
   }
 
-  /** Something is missing only if its store is there. */
+  /** Rethrows a read error. "Missing" becomes ARCHIVE_STORE_GONE if the whole store has disappeared. */
   async function rethrow(error: unknown): Promise<never> {
     if (hasCode(error, 'ARCHIVE_MISSING')) await assertPresent();
     throw error;
@@ -99,11 +105,12 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     list,
     async remove(id) {
       await assertPresent();
-      // Forget it first, so that a store whose last archive was removed is never taken for gone, even after a crash.
+      // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
+      // for gone, even after a crash.
       const forget = () => memory.putArchives(memory.listArchives().filter((other) => other !== id));
       forget();
       const existed = await store.remove(id);
-      // A listing may have seen it meanwhile.
+      // A concurrent listing may have remembered the archive again during the removal.
       forget();
       return existed;
     },

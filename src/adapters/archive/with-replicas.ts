@@ -112,7 +112,10 @@ async function openBlob(store: ArchiveStore, digest: string, signal: AbortSignal
 
 const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';
 const isMissing = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_MISSING';
-/** The replicas are there for the day when the main store, or its restic repository, is gone. */
+/**
+ * Whether a read should fall back to the replicas: the data is missing, or the main store or its restic repository is
+ * gone.
+ */
 const isAbsent = (error: unknown): boolean =>
   isMissing(error) ||
   (error instanceof Fault && (error.code === 'ARCHIVE_STORE_GONE' || error.code === 'REPOSITORY_REFUSED'));

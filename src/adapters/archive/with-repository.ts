@@ -26,7 +26,10 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
   const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
 
-  /** The restic payloads of the archives that were last listed. A manifest never changes, and may be far away. */
+  /**
+   * Caches the restic payloads of the archives that were last listed, by archive ID. A manifest never changes, and
+   * reading it again from a remote store is slow.
+   */
   let knownPayloads = new Map<string, readonly PayloadRecord[]>();
 
   /** Maps digests to restic snapshots across all archives, newest first. */
@@ -162,8 +165,8 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     manifest: (id) => store.manifest(id),
     list: () => store.list(),
     async remove(id) {
-      // Record the snapshots before removing the manifest that lists them. Those of a damaged manifest stay in the
-      // repository, which only wastes space.
+      // The archive's snapshots are marked as unreferenced before the manifest that lists them is removed. The
+      // snapshots of a damaged manifest stay in the repository, which only wastes space.
       const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
       await repository?.markUnreferenced(places);
       return await store.remove(id);

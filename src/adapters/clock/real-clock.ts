@@ -2,7 +2,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import type { Clock } from '../../ports/clock.ts';
 
-/** Longer timers overflow and fire at once. */
+/** The longest delay that `setTimeout` accepts. A longer one overflows and fires at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const RANDOM_STEPS = 2 ** 47;
 

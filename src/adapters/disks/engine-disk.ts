@@ -18,7 +18,8 @@ export function openEngineDisk(
   readLayout: () => Promise<EngineLayout>,
   isShared: () => Promise<boolean>,
 ): EngineDisk {
-  // An engine whose disk is full cannot start the helper container.
+  // An engine whose disk is full cannot start the helper container that measures it, so that failure means no free
+  // space.
   const measureInHelper = (path: string) =>
     reader
       .measureDisk(path)
@@ -29,7 +30,8 @@ export function openEngineDisk(
     async measure() {
       const { dataRoot } = await readLayout();
       if (!(await isShared())) return await measureInHelper(dataRoot);
-      // A controller in a container does not see the data root.
+      // The engine is on this host, so the path is measured directly. A helper container is the fallback, because a
+      // controller in a container does not see the data root.
       return await measurePath(dataRoot).catch((error: unknown) =>
         isDiskTimeout(error) ? Promise.reject(error) : measureInHelper(dataRoot),
       );

@@ -17,7 +17,7 @@ const CACHE_MS = 1_000;
 export const measurePath = (path: string): Promise<DiskSpace> =>
   readFromDisk(path, async () => ({ ...toDiskSpace(await statfs(path)), device: String((await stat(path)).dev) }));
 
-/** A folder that does not exist yet will be on the disk of its parent. */
+/** Measures the disk of a folder, or of its nearest existing parent if the folder does not exist yet. */
 export const measureFolder = (path: string): Promise<DiskSpace> =>
   measurePath(path).catch((error: NodeJS.ErrnoException) =>
     error.code === 'ENOENT' && path !== dirname(path) ? measureFolder(dirname(path)) : Promise.reject(error),

@@ -68,7 +68,8 @@ export async function readSettings(client: ApiClient, id: string, signal?: Abort
   const container: ContainerSettings = {
     ...toSettings(config),
     image: config.Image,
-    // The engine's default is the container's ID, which a container that was copied from another one keeps.
+    // The default host name is the container's short ID, and a container that was copied from another one keeps the
+    // other's ID. So any name of that form counts as unset.
     hostname: hasOwnHostname && !/^[0-9a-f]{12}$/.test(config.Hostname ?? '') ? config.Hostname : undefined,
     network_mode: isShared ? host.NetworkMode : undefined,
     networks: Object.fromEntries(networks),
@@ -116,7 +117,7 @@ function listOtherSettings({ Config: config, HostConfig: host }: ApiSettings): N
     stdin_open: config.OpenStdin,
     init: host.Init,
     restart: [host.RestartPolicy?.Name, host.RestartPolicy?.MaximumRetryCount].filter(Boolean).join(':'),
-    // The engine knows another service only by the ID of its container.
+    // The mode `service:NAME` cannot be read back, because the engine stores only the ID of that service's container.
     network_mode: host.NetworkMode?.startsWith('container:') ? undefined : host.NetworkMode,
     runtime: host.Runtime,
     dns_search: host.DnsSearch,
@@ -139,7 +140,10 @@ function listOtherSettings({ Config: config, HostConfig: host }: ApiSettings): N
   };
 }
 
-/** The containerd store drops an image when its tag moves. The tag's new image is then the closest that is left. */
+/**
+ * Returns the configuration of the first image in `names` that exists. The containerd image store drops an image when
+ * its tag moves, and the tag's new image is then the closest that is left.
+ */
 async function readImageConfig(client: ApiClient, names: readonly string[], signal?: AbortSignal): Promise<ApiConfig> {
   for (const name of names.filter(Boolean)) {
     const path = `/images/${encodeURIComponent(name)}/json`;

@@ -26,7 +26,10 @@ export interface ApiStats {
 
 const MAX_STATS_BYTES = 1024 * 1024;
 
-/** Reads it as a stream, because other requests share a few connections, which reconciling must not have to wait for. */
+/**
+ * Reads one sample of a container's CPU and memory use. It uses `stream` to get a connection of its own, because
+ * ordinary requests share a few connections, and reconciling must not have to wait for one.
+ */
 export async function readUsage(client: ApiClient, id: string, signal?: AbortSignal): Promise<ContainerUsage | null> {
   const request = { method: 'GET', path: containerPath(id, '/stats'), query: { stream: false }, signal } as const;
   try {

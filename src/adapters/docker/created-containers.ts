@@ -1,11 +1,14 @@
-// Finds out which containers a run of Compose created, and what they got.
+// Finds out which containers a run of `docker compose up` created, and which config hash and resource limits they got.
 import type { CreatedContainer } from '../../core/state/desired.ts';
 import type { UpInput } from '../../ports/container-engine.ts';
 import type { ApiClient } from './api/client.ts';
 import { type ApiContainer, composeLabel, toContainerDetail } from './api/objects.ts';
 import type { StateReader } from './state-reader.ts';
 
-/** Runs `up` and reports to the model's `recordCreated`. A failed `up` may have created containers too. */
+/**
+ * Runs `up` and then passes the project's containers to `model.recordCreated`. It does so after a failure as well,
+ * because a failed `up` may have created containers too.
+ */
 export async function reportCreated(
   { client, inspect }: { readonly client: ApiClient } & Pick<StateReader, 'inspect'>,
   { project, services, model, signal }: UpInput,
@@ -31,7 +34,8 @@ export async function reportCreated(
   try {
     await up();
   } catch (error) {
-    // The error of `up` matters more. Without a record, the diff falls back to the predicted values.
+    // A failed report must not hide the error of `up`. Without the record, drift detection compares the containers with
+    // the values that Windlass predicted for them.
     await report().catch(() => undefined);
     throw error;
   }

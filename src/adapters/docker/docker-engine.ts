@@ -79,7 +79,10 @@ export interface DockerEngineOptions {
   readonly environment?: Environment;
   /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
   readonly redact?: (text: string) => string;
-  /** Without it, this host's ports are never taken for the engine's. */
+  /**
+   * Reports whether the engine runs on this host. Without it, the engine is treated as remote, so this host's ports are
+   * never taken for the engine's.
+   */
   readonly isOnThisHost?: () => Promise<boolean>;
   readonly limits?: Partial<DockerEngineLimits>;
 }
@@ -221,7 +224,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       );
       if (signal.aborted) throw toAbortFault(signal);
       if (failure instanceof Fault && isEngineUnavailable(failure.code)) throw failure;
-      // Remove what is left of Compose's containers and of jobs. Others with the project label stay, as after `down`.
+      // Remove the service and job containers that Compose has left. Other containers with the project's label stay, as
+      // they do after `docker compose down`.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
       const containers = await client.json<readonly ApiContainer[]>({
         method: 'GET',

@@ -139,7 +139,8 @@ function processEvent(
   const action = apiEvent.Action ?? '';
   const id = apiEvent.Actor?.ID ?? '';
   const attributes = apiEvent.Actor?.Attributes ?? {};
-  // A pass starts such a container, so its events must not trigger the next pass.
+  // Reconciling itself starts the helper containers that reach a node's files, so their events must not trigger another
+  // reconcile.
   if (attributes[helperLabel] === FILES_HELPER) return null;
   const atMs = apiEvent.timeNano === undefined ? nowMs() : Math.floor(apiEvent.timeNano / 1e6);
   const containerId = kind === 'container' ? id : kind === 'network' ? (attributes['container'] ?? '') : '';

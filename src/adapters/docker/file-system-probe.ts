@@ -10,7 +10,7 @@ import { parseEngineAddress } from './api/endpoint.ts';
 import type { HelperContainers } from './helper/helper-containers.ts';
 import { isOwnContainerEngine, probeBindSources } from './shared-paths.ts';
 
-/** Another engine may take over the address while the controller runs. */
+/** How long the probe's result is cached. Another engine may take over the address while the controller runs. */
 const CACHE_MS = 60_000;
 const RESULT_FILE = 'local-engine.json';
 
@@ -48,8 +48,9 @@ export class FileSystemProbe {
   }
 
   /**
-   * Commands such as `validate` work on a single host while its engine is down. Without a stored result, they may only
-   * read.
+   * Like `isShared`, but for the node `local` it falls back to the stored result if the probe fails, so that commands
+   * such as `validate` work while the engine is down. Without a stored result, the file system counts as shared for
+   * reading only.
    */
   async isSharedFor(access: 'read' | 'write'): Promise<boolean> {
     try {
@@ -72,7 +73,9 @@ export class FileSystemProbe {
     const { client, stateDir } = this.#options;
     const [socket, stored] = await Promise.all([this.#identifySocket(), this.#readStored()]);
     if (socket !== null && stored?.socket === socket && stored.isShared) return true;
-    // A container that lacks the mount of its state directory gets PATH_NOT_SHARED, because it would lose its state.
+    // If Windlass runs in a container of this engine, the file system counts as shared even if the probe says no. That
+    // means that the state directory is not mounted, so the state would be lost with the container, and a separate
+    // check then throws PATH_NOT_SHARED.
     const isShared = (await this.#probe()) || (await isOwnContainerEngine(client));
     // The file only saves calls, so a read-only state directory is no error.
     await writeFile(join(stateDir, RESULT_FILE), JSON.stringify({ socket, isShared })).catch(() => {});
@@ -104,7 +107,8 @@ export class FileSystemProbe {
       const answer = await probeBindSources(client, [marker]);
       if (answer === 'missing') return false;
       if (answer === 'forbidden') return await this.#isSameHost();
-      // An acceptance proves something only if the engine refuses a path that exists nowhere.
+      // The engine did not report the marker file as missing. That proves that it sees the file only if it does report
+      // a path that exists nowhere. Otherwise a helper container has to look.
       if ((await probeBindSources(client, [`${marker}-absent`])) === 'missing') return true;
       const bind = { source: stateDir, target: stateDir, readOnly: true, createsSource: true };
       return (await helpers.run([bind], { command: ['test', '-e', marker] })).exitCode === 0;
@@ -113,7 +117,10 @@ export class FileSystemProbe {
     }
   }
 
-  /** A read-only proxy forbids the probe. It forbids deploys too, so this result never decides where files are mounted. */
+  /**
+   * Compares host name and kernel instead, for an engine behind a read-only proxy, which forbids the probe. Such a
+   * proxy forbids deploys too, so this result never decides where files are mounted.
+   */
   async #isSameHost(): Promise<boolean> {
     const { client } = this.#options;
     const info = await client.json<{ Name?: string; KernelVersion?: string }>({ method: 'GET', path: '/info' });

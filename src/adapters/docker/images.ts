@@ -35,7 +35,8 @@ export async function digestImageContent(client: ApiClient, id: string, signal: 
   const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
   if (status === 404) return null;
   const { Os, Architecture, Variant, RootFS, Config }: ApiImageInspect = JSON.parse(body.toString('utf8'));
-  // The classic builder notes the parent image, which differs with each label.
+  // `Config.Image` is left out of the digest. The classic builder notes the parent image there, which differs with each
+  // label.
   const { Image: _parent, Labels, ...settings } = Config ?? {};
   const labels = Object.entries(Labels ?? {}).filter(
     ([key]) => key !== LABELS.build && !key.startsWith('com.docker.compose.'),

@@ -24,7 +24,10 @@ const DOCKER_HUB_TOKEN_ORIGIN = 'https://auth.docker.io';
 
 const TIMEOUT_MS = 10_000;
 const MAX_TOKEN_BYTES = 64 * 1024;
-/** A registry returns another manifest, with another digest, to a client that lacks one of the engine's types. */
+/**
+ * The manifest types that a Docker engine accepts. If one were left out, a registry could answer with another manifest,
+ * and so with another digest, than the engine gets.
+ */
 const MANIFEST_TYPES = [
   'application/vnd.oci.image.index.v1+json',
   'application/vnd.docker.distribution.manifest.list.v2+json',

@@ -39,7 +39,10 @@ export async function findPortsWithoutListener(
   return new Map(affected);
 }
 
-/** If this is false, `findPortsWithoutListener` reports none of these containers, whatever others it is given. */
+/**
+ * A quick test on some of an engine's containers. If it returns false, `findPortsWithoutListener` would report none of
+ * them, even if it were given all containers of the engine.
+ */
 export async function mayLackListener(
   containers: readonly ApiContainer[],
   networks: readonly ApiNetwork[],

@@ -9,7 +9,10 @@ import { splitImage } from './image-pull.ts';
 import { DEFAULT_REGISTRY, decodeRegistryAuth, getImageRegistry } from './registry-auth.ts';
 
 const REGISTRY_DEADLINE_MS = 60_000;
-/** Without this pause, each image of a registry that only the engine can reach would wait for a timeout. */
+/**
+ * How long an unreachable registry is asked only through the engine. Otherwise each image of a registry that only the
+ * engine can reach would wait for a timeout.
+ */
 const UNREACHABLE_MS = 5 * 60_000;
 const DIGEST = /^sha(256|384|512):[0-9a-f]{64,128}$/;
 const LOOPBACK = /^(?:(?:.+\.)?localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
@@ -58,7 +61,9 @@ export interface RegistryLookup {
 
 export class RegistryDigests {
   readonly #environment: Environment;
-  /** Until when each origin is left to the engine. */
+  /**
+   * The registries that this process could not reach, by origin, with the time until which only the engine asks them.
+   */
   readonly #unreachable = new Map<string, number>();
 
   constructor(environment: Environment) {
@@ -80,7 +85,8 @@ export class RegistryDigests {
     const isLoopback = !isHub && LOOPBACK.test(new URL(`https://${registry}`).hostname);
     // A mirror may hold another image than Docker Hub, and answers from its cache.
     if (isHub && (await hasMirrors(client, signal))) return null;
-    // `localhost:5000` is another registry on each host, and this one must not get the credentials of that one.
+    // `localhost:5000` is another registry on each host. The one on this host must not get the credentials that are
+    // meant for the one on the engine's host.
     if (isLoopback && !(client.host.url.startsWith('unix://') && (await isOnThisHost?.()))) return null;
     const name = getRepository(image);
     const query = {

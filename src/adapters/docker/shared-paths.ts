@@ -24,7 +24,8 @@ export function createSharedPathCheck(host: EngineHost, directories: SharedDirec
     if (!isNeeded) return;
     const client = openApiClient(host, LIMITS);
     try {
-      // Files are delivered to an engine on another host.
+      // The check is skipped for an engine on another host, because Windlass copies the files there instead of sharing
+      // a directory.
       if ((await isOwnContainerEngine(client)) || !(await differsOnEngine(client, directories.state)))
         await assertSharedDirectories(client, directories);
       isNeeded = false;
@@ -60,7 +61,7 @@ async function assertSharedDirectories(client: ApiClient, directories: SharedDir
 }
 
 async function differsOnEngine(client: ApiClient, directory: string): Promise<boolean> {
-  // A new file also tells apart two directories with equal contents.
+  // The engine is asked for a newly created file, which also tells apart two directories with equal contents.
   const marker = join(directory, `.windlass-probe-${randomUUID()}`);
   try {
     await writeFile(marker, '', { flag: 'wx' });
@@ -80,7 +81,10 @@ async function differsOnEngine(client: ApiClient, directory: string): Promise<bo
 const isAnyMissingOnEngine = async (client: ApiClient, paths: readonly string[]): Promise<boolean> =>
   (await probeBindSources(client, paths)) === 'missing';
 
-/** The engine validates bind sources before it looks up the image, so this needs no image and creates nothing. */
+/**
+ * Asks the engine whether the paths exist on its host, by trying to create a container that mounts them. The engine
+ * validates bind sources before it looks up the image, so this needs no image and creates nothing.
+ */
 export async function probeBindSources(
   client: ApiClient,
   paths: readonly string[],

@@ -124,7 +124,8 @@ export function createStateReader(
     const { signal } = input;
     const atMs = clock.nowMs();
     const list = <T>(path: string) => client.json<T>({ method: 'GET', path, signal });
-    // The gate has already asked, and knows when the engine was replaced. Its time must not count against the lists.
+    // The shared connection has already asked the engine for its identity, and knows when the engine was replaced. It
+    // is awaited first, so that connecting does not count against the deadlines of the list calls.
     const known = client.host.gate && (await passGate(client.host.gate, signal));
     const [engine, containers, networks, volumes, images] = await awaitAll([
       known ?? identity ?? identify(signal),
@@ -137,7 +138,8 @@ export function createStateReader(
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
       throw error;
     });
-    // Only the ports of other projects tell a failed proxy from an engine that has no proxies.
+    // A published port without a listener means either a crashed docker-proxy or an engine that uses no proxies. Only
+    // the ports of other projects tell which, so the whole node is observed.
     if (onlyProjects && isLocal && (await mayLackListener(containers, networks))) return observe(wholeNode);
     const observedNetworks = networks.map(toObservedNetwork);
     const observedVolumes = (volumes.Volumes ?? []).map(toObservedVolume);

@@ -15,7 +15,10 @@ const MAX_CALLS = Math.max(1, Math.floor(THREADS * 0.75));
 const MAX_CALLS_PER_DISK = Math.min(MAX_CALLS, Math.floor(THREADS / 2) + 1);
 const MAX_CALLS_PER_FOLDER = 2;
 
-/** The calls that share a limit. While all of its slots hang, further calls fail at once. */
+/**
+ * Limits the concurrent file calls for one path, folder or disk, or for all disks. While the calls in all of its slots
+ * hang, further calls fail at once.
+ */
 class Lane {
   readonly key: string;
   users = 0;
@@ -65,9 +68,9 @@ export const isDiskTimeout = (error: unknown): error is Fault =>
   error instanceof Fault && error.code === 'DISK_TIMEOUT';
 
 /**
- * Runs `read`, which makes its file calls one at a time, and throws DISK_TIMEOUT if it stalls. It then continues
- * unobserved, so it must change nothing. Long work calls `onProgress`, which restarts the time. `read` must not call
- * this function, because it would wait for its own slot.
+ * Runs `read`, which makes its file calls one at a time, and throws DISK_TIMEOUT if it stalls. A stalled `read` goes on
+ * in the background, so it must change nothing. Long work calls `onProgress`, which restarts the time limit. `read`
+ * must not call this function, because it would wait for its own slot.
  */
 export async function readFromDisk<Result>(
   path: string,
@@ -99,7 +102,10 @@ export async function readFromDisk<Result>(
   });
 }
 
-/** Like `existsSync`, it takes a path that may not be accessed for a missing one. Throws DISK_TIMEOUT. */
+/**
+ * Reports whether the path exists. As with `existsSync`, a path that may not be accessed counts as missing. Throws
+ * DISK_TIMEOUT.
+ */
 export const pathExists = (path: string, mode?: number): Promise<boolean> =>
   readFromDisk(path, () =>
     access(path, mode).then(
@@ -112,10 +118,10 @@ interface Handle {
   close(): Promise<void>;
 }
 
-/** Closing waits for the handle's calls, which may hang. */
+/** Closes a handle without waiting, because closing waits for the handle's pending calls, which may hang. */
 export const closeInBackground = (handle: Handle | null): void => void handle?.close().catch(() => {});
 
-/** Like `readFromDisk`, and closes a handle that arrives too late. */
+/** Like `readFromDisk`, for a call that opens a handle. A handle that arrives after the timeout is closed. */
 export async function openFromDisk<Opened extends Handle | null>(
   path: string,
   open: () => Promise<Opened>,
@@ -129,7 +135,7 @@ export async function openFromDisk<Opened extends Handle | null>(
   }
 }
 
-/** Leaves the directory open. */
+/** Yields the entries of an open directory, each within the time limit. The caller must close the directory. */
 export async function* listFromDisk(directory: Dir): AsyncIterable<Dirent> {
   const readEntry = (): Promise<Dirent | null> => readFromDisk(directory.path, () => directory.read());
   for (let entry = await readEntry(); entry !== null; entry = await readEntry()) yield entry;
@@ -139,7 +145,8 @@ async function enterLanes(path: string): Promise<{ readonly entered: readonly La
   const limits = [
     [`path ${path}`, 1],
     [`folder ${dirname(path)}`, MAX_CALLS_PER_FOLDER],
-    // Asking for the real mount point could hang too. Disks are usually mounted at places such as /mnt/nas.
+    // The first two path components stand for the disk, because asking for the real mount point could hang too. Disks
+    // are usually mounted at places such as /mnt/nas.
     [`disk ${path.split('/', 3).join('/')}`, MAX_CALLS_PER_DISK],
     ['all', MAX_CALLS],
   ] as const;

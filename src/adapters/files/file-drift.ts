@@ -59,7 +59,8 @@ export class FileDrift {
       if (fingerprint === known.facts) return false;
       const { keepsEdits, mountFolder } = ownership?.(relativePath) ?? {};
       if (keepsEdits) {
-        // A service cannot remove its own mount point, so only that is drift.
+        // The service may change or delete this file. It cannot remove its own mount point, so only a missing mount
+        // point is drift.
         if (mountFolder !== undefined) return !stats && !(await reader.stat(join(directory, mountFolder)));
         return !stats || (stats.isDirectory() && (await reader.isEmptyFolder(path)));
       }

@@ -1,4 +1,5 @@
-// Compares files on disk with their records. A file whose `lstat` fingerprint is unchanged does not need to be read.
+// Compares files on disk with the records that Windlass stored when it wrote them. A file whose `lstat` fingerprint
+// (size, inode and timestamps) is unchanged does not need to be read.
 
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';

@@ -18,7 +18,9 @@ export interface PlannedWrite {
   readonly force?: boolean;
   readonly modeOnly?: boolean;
   readonly savesCopy?: boolean;
-  /** An entry that is moved to the saved copies first. */
+  /**
+   * The path of a folder, link or file that is in the way. It is moved to the folder for saved copies before the write.
+   */
   readonly obstacle?: string;
 }
 
@@ -88,7 +90,8 @@ async function planExisting(
   if (file.keepsEdits && (known.facts !== '' || file.winsConflicts))
     return keepOrConflict(file, known, file.path, 'was changed both on disk and in git since Windlass wrote it');
   if (file.isDeclaration && !file.keepsEdits) return { ...replace, savesCopy: true };
-  // Without a record, content that git has is an older checkout. A link target is short enough to match by chance.
+  // Windlass has no record of writing this file. If git knows its content, it is left from an older checkout and can be
+  // replaced. Links are excluded, because a link's target is short enough to match by chance.
   if (oid !== null && stats.isFile() && (await input.isKnown?.(oid))) return { ...replace, savesCopy: true };
   return keepOrConflict(
     file,
@@ -110,7 +113,10 @@ function keepOrConflict(file: FileToWrite, known: KnownFile, obstacle: string, r
   return stays ? keep(file, known) : { action: 'conflict', file, obstacle, reason };
 }
 
-/** A new version in git brings a deleted file back, because that destroys nothing. */
+/**
+ * Whether a file that a service deleted from its mounted folder stays deleted. A new version in git brings the file
+ * back, because that destroys nothing.
+ */
 async function staysDeleted({ view }: PlanInput, file: FileToWrite, known: KnownFile): Promise<boolean> {
   if (file.mountFolder === undefined || known.facts === '' || known.pending.length > 0) return false;
   return known.oid === file.oid && known.chosen !== file.oid && view.exists(file.mountFolder);

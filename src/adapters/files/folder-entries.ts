@@ -13,7 +13,7 @@ const WITHOUT_HARD_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENO
 export const isAccessDenied = (error: unknown): boolean =>
   ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
 
-/** Moves a staged copy to `name`. Returns false and changes nothing if that name already exists. */
+/** Renames the temporary file `copy` to `name`. Returns false and changes nothing if that name already exists. */
 export async function placeIfAbsent(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
   const [from, to] = [folder.entryPath(copy), folder.entryPath(name)];
   try {
@@ -56,7 +56,7 @@ export async function removePlaceholderFolder(folder: OpenFolder, name: string):
   });
 }
 
-/** Removes the staged copies that a crash left in the folder. */
+/** Removes the temporary files with new content (`.wl-new-…`) that a crashed deploy left in the folder. */
 export async function removeStaged(folder: OpenFolder): Promise<void> {
   for (const name of await readdir(folder.entryPath('.')))
     if (STAGED_FILE_NAME.test(name)) await unlinkIfExists(folder.entryPath(name));

@@ -1,4 +1,5 @@
-// What the rules for tracked files need to know about a project folder, on this host or on another node.
+// The interface through which plans, deploys and checks for changed files inspect a project folder, on this host or on
+// another node.
 import type { BigIntStats } from 'node:fs';
 
 export type EntryStats = Pick<
@@ -21,7 +22,7 @@ export type PathState =
   | { readonly kind: 'unreadable' }
   /** `obstacle` is a file or link where a parent folder should be. */
   | { readonly kind: 'blocked'; readonly obstacle: string; readonly isLink: boolean }
-  /** `location` is valid only during the visit. */
+  /** `location` is a path for reading the entry. It is valid only while the `visit` callback of `inspect` runs. */
   | { readonly kind: 'present'; readonly stats: EntryStats; readonly location: string };
 
 /** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. */

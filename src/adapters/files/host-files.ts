@@ -87,7 +87,8 @@ export class LocalHostFiles implements HostFiles {
   }
 
   async #isAllowed(target: string): Promise<boolean> {
-    // The target has no links, so a directory that it starts with has none either, and its disk need not be asked.
+    // `target` is a real path without links. An allowed directory that it starts with therefore has no links either,
+    // and need not be resolved, which saves a call to its disk.
     if (this.allowedDirectories.some((directory) => target.startsWith(join(directory, '/')))) return true;
     for (const directory of this.allowedDirectories) {
       const root = await findRealPath(directory);
@@ -159,7 +160,10 @@ async function* walkBelow(root: string, path: string, isShallow = false): AsyncI
   }
 }
 
-/** A database directory is usually closed to a controller that is not root, although the engine can mount it. */
+/**
+ * Opens a directory, or returns null if access is denied. A database's directory is usually closed to a controller that
+ * is not root, although the engine can mount it.
+ */
 async function openIfPermitted(path: string): Promise<Dir | null> {
   try {
     return await opendir(path);

@@ -29,7 +29,10 @@ import { getBaseName, getParentPath, groupByFolder, isObstacle, parseLinkTarget 
 
 const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
 const WRITE_CONCURRENCY = 8;
-/** An in-place write keeps the old content in memory. No file from git is this large, but a container can grow one. */
+/**
+ * The largest file that is overwritten in place. Such a write keeps the old content in memory to undo a failure. No
+ * file from git is this large, but a container can grow one.
+ */
 const MAX_OVERWRITE_MIB = 64;
 
 type MaterializeInput = Parameters<Files['materialize']>[0];
@@ -136,7 +139,10 @@ export class Materialization {
     }
   }
 
-  /** The engine would create a missing bind source for root only. Anything that exists there stays as it is. */
+  /**
+   * Creates the missing source folder of a bind mount, which the engine would create writable for root only. Anything
+   * that already exists at the path stays as it is.
+   */
   async #createMountFolder(path: string): Promise<void> {
     try {
       await (await this.#openOrCreate(path)).close();
@@ -161,8 +167,8 @@ export class Materialization {
   }
 
   /**
-   * Returns the records after a partial run. Files that merely matched are not adopted, so a later run will not delete
-   * them.
+   * Returns the file records to store after a run that failed halfway. Files that merely matched git already get no new
+   * record, so a later run will not delete them.
    */
   #getPartialRecords(): Written {
     const records = { ...this.#input.before };
@@ -173,7 +179,8 @@ export class Materialization {
   }
 
   /**
-   * Returns false if the files are blocked and the caller allows skipping them. They then keep their previous records.
+   * Runs `work` for `files`, and returns false if something is in their way and the caller passed `onConflict`. The
+   * skipped files then keep their previous records.
    */
   async #skipIfBlocked(files: readonly FileToWrite[], work: () => Promise<void>): Promise<boolean> {
     const { directory, before, onConflict: left, signal } = this.#input;
@@ -378,7 +385,8 @@ export class Materialization {
   /** Removes the folder and then its parents, as long as they are empty. */
   async #removeEmpty(path: string): Promise<void> {
     for (let current = path; current !== ''; current = getParentPath(current)) {
-      // A container may still use the mounted folder, and its owner and mode are the service's.
+      // The source folder of a writable bind mount stays even if it is empty. A container may still use it, and its
+      // owner and mode are the service's.
       if (this.#input.writable?.some((mount) => mount.path === current)) return;
       const parent = await OpenFolder.openBelow(this.#input.directory, getParentPath(current), false).catch(() => null);
       if (parent === null) return;

@@ -22,7 +22,7 @@ export class PathBlockedError extends Error {
 
 type OnCreate = (handle: FileHandle, path: string) => Promise<void>;
 
-/** The location of each open folder, by the start of its entry paths. */
+/** The ordinary path of each open folder, by its `/proc/self/fd/N` path. */
 const locations = new Map<string, string>();
 
 /** Returns the ordinary path for an `entryPath`, and any other path as it is. */

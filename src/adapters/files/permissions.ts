@@ -3,7 +3,10 @@ import type { FileHandle } from 'node:fs/promises';
 import type { FileToWrite, NumericUser } from '../../ports/files.ts';
 import type { EntryStats } from './folder-view.ts';
 
-/** A service's mode stays unless a commit changes the executable bit. `recordedMode` is empty without a record. */
+/**
+ * Whether a file keeps the permissions that a service gave it. They stay unless a commit changes the executable bit.
+ * `recordedMode` is the git mode that Windlass last recorded for the file, or empty if there is no record.
+ */
 export const keepsPermissions = (file: FileToWrite, recordedMode: string): boolean =>
   file.keepsEdits === true && !file.resetsMode && (recordedMode === '' || recordedMode === file.mode);
 

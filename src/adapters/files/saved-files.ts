@@ -1,4 +1,5 @@
-// Reads small files of the host with their owners and modes, and puts them back without replacing anything.
+// Reads small files of the host with their owners and modes for the controller's own backup, and puts them back on a
+// new host without replacing anything.
 import { createHash, randomBytes } from 'node:crypto';
 import { constants, type Stats } from 'node:fs';
 import { chmod, chown, link, mkdir, open, opendir, readFile, realpath, rm, stat } from 'node:fs/promises';
@@ -21,7 +22,10 @@ interface FoundFile {
   readonly stats: Stats;
 }
 
-/** Its message follows the root's path in a sentence. */
+/**
+ * Says why a file or folder is left out of the backup. The message is worded to follow its path, as in "is larger than
+ * 16 MiB".
+ */
 class UnsavedRoot extends Error {}
 
 const describeProblem = (error: unknown): string => {
@@ -50,7 +54,10 @@ async function scanRoot({ path: root, within }: FileRoot): Promise<readonly Foun
 
 const sumSizes = (files: readonly FoundFile[]): number => files.reduce((sum, { stats }) => sum + stats.size, 0);
 
-/** If the roots are too large together, the earlier ones count. */
+/**
+ * Finds the files at or below each root. If they exceed the total size limit, the earlier roots are kept, and one that
+ * no longer fits is reported as omitted.
+ */
 async function scan(roots: readonly FileRoot[]) {
   const found = new Map<string, FoundFile>();
   const omitted: OmittedFile[] = [];
@@ -107,13 +114,19 @@ async function readFound({ realPath, stats }: FoundFile): Promise<Buffer> {
   }
 }
 
-/** Only root can give files away. For anyone else they stay their own. */
+/**
+ * Sets the mode, and also the owner if this process is root. Any other user cannot give files away, and stays their
+ * owner.
+ */
 async function applyPermissions(path: string, { mode, uid, gid }: Permissions): Promise<void> {
   if (process.getuid?.() === 0) await chown(path, uid, gid);
   await chmod(path, mode);
 }
 
-/** Creates the missing folders of a path. One that `folders` does not list is private. */
+/**
+ * Creates the missing folders of a path with the permissions in `folders`. A folder that is not listed there gets mode
+ * 700.
+ */
 export async function placeFolder(path: string, folders: SavedFiles['folders']): Promise<void> {
   if ((await stat(path).catch(nullIfMissing)) !== null) return;
   await placeFolder(dirname(path), folders);

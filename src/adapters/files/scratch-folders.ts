@@ -8,17 +8,26 @@ import { nullIfMissing } from './errno.ts';
 
 const SCRATCH_NAME = /^wl-scratch-[0-9a-f]{32}$/;
 const OWNER_SUFFIX = '.owner';
-/** A folder this old is abandoned even if its process still runs, because no render takes that long. */
+/**
+ * A folder this old is abandoned even if its process still runs, because resolving a stack's Compose files never takes
+ * that long.
+ */
 const ABANDONED_MS = 3_600_000;
 const CLEAN_INTERVAL_MS = 60_000;
 
-/** A killed command may leave decrypted env files behind, so a running controller keeps cleaning. Returns a function that stops it. */
+/**
+ * Removes abandoned scratch folders once a minute, because a killed command may leave decrypted env files in them.
+ * Returns a function that stops the cleaning.
+ */
 export function cleanScratchPeriodically(stateDir: string): () => void {
   const timer = setInterval(() => void cleanIfOwned(stateDir), CLEAN_INTERVAL_MS).unref();
   return () => clearInterval(timer);
 }
 
-/** Commands such as `validate` use a temporary state directory, which no later command opens after a crash. */
+/**
+ * Removes the abandoned scratch folders in temporary state directories. Commands such as `validate` use such a
+ * directory, and no later command opens it after a crash.
+ */
 export async function cleanTemporaryScratch(tmpDir: string): Promise<void> {
   for (const name of await readdir(tmpDir).catch(() => []))
     if (/^windlass-\w{6}$/.test(name)) await cleanIfOwned(join(tmpDir, name));
@@ -43,7 +52,7 @@ export class ScratchFolders {
     this.#directory = directory;
   }
 
-  /** A folder that `isLongLived` is not taken for abandoned while this process runs. */
+  /** Creates a scratch folder. With `isLongLived`, the folder never counts as abandoned while this process runs. */
   async create({ isLongLived = false } = {}): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });

@@ -2,7 +2,10 @@
 import { readFile, stat } from 'node:fs/promises';
 import { isDiskTimeout, readFromDisk } from './disk-calls.ts';
 
-/** Gets the reason as the end of a sentence about the file, and the code of the failed call if there is one. */
+/**
+ * Builds the caller's error. `reason` is worded to follow the file's name, as in "is not a regular file". `code` is the
+ * error code of the failed call, if there is one.
+ */
 type CreateError = (reason: string, code?: string) => Error;
 
 export async function readSmallBytes(path: string, maxBytes: number, createError: CreateError): Promise<Buffer> {

@@ -5,7 +5,10 @@ import { access, lstat, readdir, readFile, realpath, stat } from 'node:fs/promis
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { getStateDirectory, isDiskTimeout, readFromDisk } from './disk-calls.ts';
 
-/** Each character of a listed name is one byte. A long walk must yield to the event loop itself. */
+/**
+ * The file calls of a walk through a folder. Names are listed as latin1, so each character is one byte. The calls may
+ * be synchronous underneath, so a long walk must yield to the event loop itself.
+ */
 export interface TreeReader {
   lstat(path: Buffer): Promise<BigIntStats>;
   list(path: Buffer): Promise<string[]>;

@@ -10,8 +10,8 @@ import { readFromDisk } from './disk-calls.ts';
 const LIMIT_SECONDS = 120;
 
 /**
- * Returns null if the path is durable. Any path but the state directory also passes if the state directory would vanish
- * too.
+ * Says why files at `path` would vanish, or returns null if they would not. If the state directory would vanish too,
+ * the result is null for every other path.
  */
 export async function findVolatility(path: string, stateDir: string): Promise<Volatility | null> {
   // Only Linux has this table.

@@ -21,7 +21,7 @@ export class WriteBehind {
     this.#waitingBytes = 0;
     await this.#flushing;
     this.#flushing = this.#file.datasync();
-    // The next call throws the error.
+    // A failed flush is thrown when `add` or `finish` next awaits it.
     this.#flushing.catch(() => {});
   }
 

@@ -72,7 +72,8 @@ export class ApiClient {
     const isSuccess = status >= 200 && status < 300;
     if (!isSuccess && !request.accept?.includes(status)) throw this.createFault(request, { status, json });
     const nextQuery = readNextQuery(String(response.headers['link'] ?? ''), url);
-    // A full last page keeps its ETag when another page appears after it, so a cached copy would hide that page.
+    // A full last page of a list is not cached. It keeps its ETag when another page appears after it, so the cached
+    // response would hide the new page.
     const isFullLastPage = nextQuery === null && Array.isArray(json.raw) && json.raw.length >= PAGE_SIZE;
     if (!request.method && isSuccess && !isFullLastPage) this.#cache.set(url.href, response);
     else this.#cache.delete(url.href);
@@ -144,7 +145,10 @@ export class ApiClient {
   }
 }
 
-/** Takes only the query from the link. Behind a reverse proxy, its host is often one that this machine must not use. */
+/**
+ * Returns the query of the next page from a `Link` header. The link's host is ignored, because behind a reverse proxy
+ * it is often one that this machine must not use.
+ */
 function readNextQuery(link: string, base: URL): Record<string, string> | null {
   const target = /<([^<>]*)>\s*;\s*rel="?next"?/.exec(link)?.[1];
   const url = target === undefined ? null : URL.parse(target, base.href);

@@ -1,4 +1,5 @@
-// Keeps one comment on a pull request. Anyone can copy the marker, so a comment is ours only if our user wrote it.
+// Creates or updates Windlass's single comment on a pull request, which starts with a hidden marker. Anyone can copy
+// the marker, so a comment counts as Windlass's only if the token's user wrote it.
 import { Semaphore } from '../../core/async/concurrency.ts';
 import type { ApiClient } from './api-client.ts';
 import type { JsonValue } from './json-value.ts';
@@ -49,7 +50,8 @@ export class CommentWriter {
     const { json } = await this.#api.send({ method: 'POST', path: list.path, body: { body }, signal });
     const created = this.#parseComment(json);
     author.id = json.at(this.#platform.commentAuthorField).at('id').integer();
-    // A token that cannot read its user learns it only now, and may find that it had a comment already.
+    // If the token may not read its own user, only the new comment reveals that user's ID. The user may then turn out
+    // to have an earlier comment, which is updated while the new one is deleted.
     const earlier = own ? undefined : findOwn();
     if (!earlier || !(await this.#update(number, earlier.id, body, signal))) return 'created';
     const path = this.#platform.buildCommentPath(number, created.id);
@@ -69,7 +71,10 @@ export class CommentWriter {
     return status !== 404;
   }
 
-  /** The ID matches no comment while the user is unknown. A replaced token may belong to another user. */
+  /**
+   * Returns the ID of the token's user, or a value that matches no comment while that user is unknown. The ID is read
+   * again for a replaced token, which may belong to another user.
+   */
   async #identifyAuthor(signal?: AbortSignal): Promise<{ id: unknown }> {
     const token = await this.#readToken();
     if (this.#author?.token !== token)

@@ -28,7 +28,10 @@ const PROBES: readonly Probe[] = [
   { kind: 'github', path: '/meta', matches: ({ headers }) => 'x-github-enterprise-version' in headers },
 ];
 
-/** `url` replaces the address that the remote implies. Returns null if no forge responds. */
+/**
+ * Returns the kind and address of the forge behind a git remote, or null if no forge responds. `url`, if given,
+ * replaces the address that `remoteUrl` implies.
+ */
 export async function detectForge(
   remoteUrl: string,
   url: string | undefined,

@@ -82,7 +82,7 @@ export function parsePullRequest(json: JsonValue): PullRequest {
   const number = json.at('number').integer();
   const [head, base] = [json.at('head'), json.at('base')];
   const isMerged = !json.at('merged_at').isAbsent;
-  // Until the merge, this field holds a test merge.
+  // Until the pull request is merged, `merge_commit_sha` holds a test merge.
   const mergeCommit = json.at('merge_commit_sha');
   return {
     number,

@@ -37,7 +37,8 @@ export async function setCommitStatus(
     return jobs.sort((left, right) => right.at('id').integer() - left.at('id').integer())[0];
   };
 
-  // GitLab refuses the name of a CI job in the same pipeline, and a project may well call one `windlass`.
+  // GitLab refuses a status with the name of a CI job in the same pipeline, and a project may well call a job
+  // `windlass`. The status then gets this other name.
   const spareName = `${status.context} (controller)`;
   if (isCurrent(await findJob(status.context))) return;
   const spare = await findJob(spareName);
@@ -63,7 +64,10 @@ export async function setCommitStatus(
 
 const isInPipeline = (job: JsonValue, id: number): boolean => (job.at('pipeline_id').raw ?? id) === id;
 
-/** Chooses the head pipeline, unless it belongs to a fork or is still that of an earlier push. */
+/**
+ * Chooses the commit and pipeline that get the status. That is the merge request's head pipeline, unless it belongs to
+ * a fork or still to an earlier push.
+ */
 async function findTarget(
   api: ApiClient,
   root: string,

@@ -19,7 +19,10 @@ const PLATFORMS: Record<ForgeKind, () => Promise<{ createPlatform(repository: st
 };
 
 const MAX_OPEN_PULL_REQUESTS = 1_000;
-/** These are the lowest limits of all forges. GitHub's 65,536 characters must also hold the marker. */
+/**
+ * The size limits for texts, each the lowest among all forges. GitHub's 65,536 characters for a comment must also hold
+ * the hidden marker by which Windlass finds the comment again.
+ */
 const MAX_COMMENT_BYTES = 65_000;
 const MAX_DESCRIPTION_BYTES = 140;
 const MAX_TITLE_BYTES = 255;
@@ -71,7 +74,8 @@ class HttpForge implements Forge {
     const path = `${this.#platform.pullRequestsPath}/${number}`;
     const { status, json } = await this.#api.send({ path, accept: [404], signal });
     if (status !== 404) return this.#platform.parsePullRequest(json);
-    // A token that has lost its access gets the same status.
+    // A token that has lost its access gets 404 too. Listing pull requests throws in that case, so that it is not
+    // mistaken for a missing pull request.
     await this.#listRecentlyMerged(signal);
     return null;
   }
@@ -84,7 +88,8 @@ class HttpForge implements Forge {
     const path = this.#platform.buildCommitPullRequestsPath(commit);
     const { status, json } = await this.#api.send({ path, accept: [404, 422], signal });
     const found = status >= 400 ? [] : select(Array.isArray(json.raw) ? json.list() : [json]);
-    // GitHub documents that lookup only for the default branch, and older versions of Gitea do not have it.
+    // Recently merged pull requests are searched as a fallback. GitHub documents the lookup by commit only for the
+    // default branch, and older versions of Gitea do not have it.
     return found.length > 0 ? found : select(await this.#listRecentlyMerged(signal));
   }
 

@@ -10,7 +10,7 @@ export interface ForgeUser {
 
 export interface Platform extends ApiConventions {
   readonly repositoryPath: string;
-  /** Returns null if the repository's description does not tell. */
+  /** Reads from the API's repository object whether the token may push. Returns null if the object does not tell. */
   canWrite(repository: JsonValue): boolean | null;
   /** Returns null if the token may not read its own user. */
   readUser(api: ApiClient, signal?: AbortSignal): Promise<ForgeUser | null>;
@@ -36,7 +36,7 @@ export interface Platform extends ApiConventions {
   /** The field of a comment that holds its author. */
   readonly commentAuthorField: string;
 
-  /** See `Forge.hasPipelines`. */
+  /** Set if a commit status belongs to one pipeline, and so must be set again for each new pipeline. */
   readonly hasPipelines?: true;
   setCommitStatus(api: ApiClient, commit: string, status: CommitStatus, signal?: AbortSignal): Promise<void>;
 }

@@ -6,7 +6,10 @@ import type { HttpResponse } from './transport.ts';
 const MIN_WAIT_MS = 1_000;
 /** GitHub asks for at least a minute, and longer after each repeat, when a response names no time. */
 const DEFAULT_WAIT_MS = 60_000;
-/** No forge has a longer window, so a wrong header cannot stop the reports for longer. */
+/**
+ * The longest wait. No forge has a longer rate limit window, and the cap keeps a wrong header from blocking all
+ * requests for longer.
+ */
 const MAX_WAIT_MS = 60 * 60_000;
 
 export class RateLimit {

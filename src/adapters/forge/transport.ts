@@ -68,7 +68,10 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   }
 }
 
-/** Gitea 1.25 corrupts a multi-byte character that falls on a boundary of its read buffer. */
+/**
+ * Serializes JSON with all non-ASCII characters escaped, because Gitea 1.25 corrupts a multi-byte character that falls
+ * on a boundary of its read buffer.
+ */
 function toAsciiJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\u0080-\uffff]/g,

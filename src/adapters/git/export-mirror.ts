@@ -1,4 +1,5 @@
-// Copies one commit's history and the statement tags from the mirror into a new bare repository.
+// Copies one commit's history, and the signed `windlass/` tags about requests and policies, from the controller's git
+// mirror into a new bare repository.
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, getErrorMessage } from '../../core/fault.ts';

@@ -22,7 +22,10 @@ export interface Credentials {
 /** The user name that git hosting services accept with a token. */
 const TOKEN_USER = 'x-access-token';
 
-/** Old tools produce these harmless fsck errors. A malformed date must not block a fleet. */
+/**
+ * The fsck errors that a fetch ignores because they are harmless. Old tools produce them, and a malformed date must not
+ * block a fleet.
+ */
 const HARMLESS_FSCK_ERRORS = [
   'badDate',
   'badDateOverflow',

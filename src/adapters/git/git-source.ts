@@ -92,7 +92,10 @@ class GitSource implements Source {
   readonly #address: SourceAddress;
   readonly #remote: Remote;
   readonly #fetcher: ClientFetcher;
-  /** Null until the first fetch, if the remote has to be asked. */
+  /**
+   * The full name of the ref that the source follows. It is null until the first fetch if only the remote can tell
+   * which ref the configured name means.
+   */
   #chosenRef: string | null;
   readonly #limits: SourceLimits;
   readonly #programs: Programs;
@@ -356,8 +359,8 @@ class GitSource implements Source {
   }
 
   /**
-   * Checks whether the ref value `raw` was accepted as `tip`. It does not use the last fetched value, because a crash
-   * can occur between fetching and accepting.
+   * Checks whether `raw`, a value of the source's ref, has already been validated and made the mirror's `tip`.
+   * Comparing with the last fetched value would not do, because a crash can occur between fetching and validating.
    */
   #isAccepted(raw: string | null, tip: string): boolean {
     return raw === tip || (raw !== null && raw === this.#accepted?.raw && tip === this.#accepted.tip);

@@ -95,7 +95,7 @@ export class MirrorHistory {
 
   async listStatementTags(): Promise<readonly ListedTag[]> {
     const { hasClient } = this.#options;
-    // Any tag may contain a rejection, so fail instead of returning an incomplete list.
+    // Any of these tags may hold the signed rejection of a request, so fail instead of returning an incomplete list.
     if (!hasClient)
       throw new Fault('GIT_UNREACHABLE', `${this.#options.name}: install git (2.29 or newer) to fetch statement tags`);
     const listed = await this.#queryGit([
@@ -126,8 +126,8 @@ export class MirrorHistory {
   }
 
   /**
-   * Reads only the tree, parents and date of an oversized commit. Anyone with push access can create one. It cannot
-   * contain a statement, but history must stay readable through it.
+   * Reads only the tree, parents and date of an oversized commit, which anyone with push access can create. Such a
+   * commit never counts as a signed request or approval, but history must stay readable through it.
    */
   async #readOversizedCommit(id: string, tooLarge: Fault): Promise<CommitFacts> {
     const { hasClient, reader } = this.#options;

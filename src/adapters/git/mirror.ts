@@ -132,7 +132,10 @@ export class Mirror {
     await writeFile(path, lines.join('\n'), { encoding: 'latin1', flush: true });
   }
 
-  /** Another process would take a half-written file for that of a crashed owner, so it is written elsewhere first. */
+  /**
+   * Writes the file that records this process, and its git child, as a user of the mirror. Another process would take a
+   * half-written file for that of a crashed user, so the file is written elsewhere first and then renamed.
+   */
   async #writeOwnerFile(child: ProcessIdentity | null): Promise<void> {
     const draft = join(this.dir, `${basename(this.#ownerPath)}.${this.#drafts++}.draft`);
     await writeFile(draft, JSON.stringify({ self: ownIdentity, child }), { mode: 0o600 });

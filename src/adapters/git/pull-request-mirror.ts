@@ -36,7 +36,10 @@ const MAX_FETCH_BYTES = 64 * MIB;
 const MAX_TOTAL_BYTES = 512 * MIB;
 const DEADLINE_MS = 2 * 60_000;
 const MAX_CACHED_LISTINGS = 4;
-/** The name comes from the forge, and must not be read as a pattern or as a second refspec. */
+/**
+ * The ref names that may be fetched. A name comes from the forge, and git must not read it as a pattern or as a second
+ * refspec.
+ */
 const REF_NAME = /^refs\/(?!.*\.\.)[\w./-]{1,200}$/;
 
 export interface PullRequestMirrorOptions {
@@ -185,7 +188,8 @@ export class GitPullRequestMirror implements PullRequestMirror {
     const { name } = upstream.spec;
     const { run } = programs;
     const address = parseAddress(this.#options.url);
-    // Objects of an earlier process may depend on ones that the source's mirror no longer has.
+    // The repository starts empty, because objects that an earlier process fetched may depend on ones that the source's
+    // mirror no longer has.
     await rm(mirrorDir, { recursive: true, force: true });
     const mirror = new Mirror(mirrorDir, clock);
     await mirror.open(null);

@@ -1,4 +1,5 @@
-// Parses a `git for-each-ref` listing of statement tags, and finds the tags that exist only under a wrong name.
+// Parses a `git for-each-ref` listing of the signed `windlass/` tags about requests and policies. It also finds the
+// tags that exist only under a ref that differs from the name inside the tag.
 import { isTagNamedBy } from '../../core/trust/signature/tag-name.ts';
 import type { ListedTag } from '../../ports/source.ts';
 
@@ -6,8 +7,9 @@ import type { ListedTag } from '../../ports/source.ts';
 export const TAG_LISTING_FORMAT = '--format=%(objecttype) %(objectname) %(refname) %(tag)';
 
 /**
- * Lists each annotated tag once, in the order given. A copy under another name does not affect the original, so that
- * pushing one cannot cancel a signature. `toSourceRef` maps a local ref to its name in the source repository.
+ * Lists each annotated tag once, in the order given. A second ref to the same tag under another name is ignored, so
+ * that pushing such a ref cannot cancel a signature. `toSourceRef` maps a local ref to its name in the source
+ * repository.
  */
 export function parseTagListing(
   lines: readonly string[],

@@ -16,7 +16,7 @@ export interface RemoteRefs {
 export interface RefHints {
   /** The source of the last commit that this state directory accepted. */
   readonly lastAccepted?: SourceSpec | undefined;
-  /** The full ref of the trust anchor. */
+  /** The full ref that the anchor in windlass.yaml names. */
   readonly anchorRef?: string | undefined;
 }
 

@@ -23,7 +23,7 @@ const LIMITS: ApiLimits = { connectMs: 10_000, responseMs: 5 * 60_000, silenceMs
 export interface ApiEndpoint {
   /** The address as the user wrote it, for messages. */
   readonly address: string;
-  /** Its path is the prefix of a reverse proxy. */
+  /** The controller's base URL. A path in it is the prefix under which a reverse proxy serves the API. */
   readonly url: URL;
   readonly socketPath?: string;
   readonly token: string;

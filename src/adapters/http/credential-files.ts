@@ -15,14 +15,17 @@ export async function readTokenFile(path: string): Promise<string> {
   return token;
 }
 
-/** `createError` gets the reason as the end of a sentence about the file. */
+/** Reads a file of CA certificates. `createError` gets a reason that is worded to follow the file's name. */
 export async function readCaFile(path: string, createError: (reason: string) => Error): Promise<string> {
   const pem = await readSmallFile(path, MAX_CA_BYTES, createError);
   if (!hasCertificate(pem)) throw createError('contains no PEM certificate');
   return pem;
 }
 
-/** Node.js would silently ignore other content and then report an unknown issuer. */
+/**
+ * Whether the text contains a PEM certificate. Node.js would silently ignore other content in a CA file, and then
+ * report an unknown issuer.
+ */
 export function hasCertificate(pem: string): boolean {
   try {
     new X509Certificate(pem);

@@ -13,7 +13,10 @@ export const GIT_PROXY_VARIABLES: ProxyVariables = {
   https: ['https_proxy', 'HTTPS_PROXY', 'all_proxy', 'ALL_PROXY'],
 };
 
-/** One list for all clients would move requests that go directly to a proxy, or the other way round. */
+/**
+ * S3 has its own list of proxy variables, with HTTP_PROXY and without all_proxy. One list for all clients would send
+ * some direct requests through a proxy, or the other way round.
+ */
 export const S3_PROXY_VARIABLES: ProxyVariables = {
   http: ['http_proxy', 'HTTP_PROXY'],
   https: ['https_proxy', 'HTTPS_PROXY'],
@@ -28,7 +31,10 @@ export interface ProxyOptions {
 /** Ends a CONNECT request that the proxy never answers. It does not limit requests inside the tunnel. */
 const TUNNEL_TIMEOUT_MS = 60_000;
 
-/** The problem never quotes the proxy's URL, which may contain a password. */
+/**
+ * Returns the agent options that send requests for `target` through its proxy, if it has one. The text for
+ * `createError` never quotes the proxy's URL, which may contain a password.
+ */
 export function createProxyOptions(
   target: URL,
   env: Environment,
@@ -73,7 +79,10 @@ function isExempt(target: URL, env: Environment): boolean {
     );
 }
 
-/** A domain includes its subdomains. The end of an address matches only with a leading dot. */
+/**
+ * Matches a host against a no_proxy entry. A domain includes its subdomains. An entry matches the end of an IP address
+ * only if the entry starts with a dot.
+ */
 function matchesName(host: string, entry: string): boolean {
   const name = entry.replace(/^\[|\]$|^\*?\.|\.$/g, '');
   return name !== '' && (host === name || (host.endsWith(`.${name}`) && (isIP(host) === 0 || /^\*?\./.test(entry))));

@@ -26,7 +26,10 @@ export class Attempt {
   readonly nowMs: number;
   /** Aborts at the time limit, or when the caller cancels. */
   readonly signal: AbortSignal;
-  /** Also gets the parts of the URL, which may be ordinary words that the process-wide redactor must not hide. */
+  /**
+   * Hides the parts of the receiver's URL in quoted responses. They may be ordinary words, which the process-wide
+   * redactor must not hide everywhere.
+   */
   readonly #redactor = new Redactor();
 
   constructor(fields: Pick<Attempt, 'settings' | 'env' | 'nowMs' | 'signal'>) {
@@ -69,7 +72,10 @@ export class Attempt {
     return url;
   }
 
-  /** GIT_SSL_CAINFO is left out: the private CA of a git server would make every public service fail. */
+  /**
+   * Loads the CA certificates that verify the receiver. GIT_SSL_CAINFO is not used, because the private CA of a git
+   * server would make every public service fail.
+   */
   loadTrust(): Promise<{ secureContext: SecureContext }> {
     return loadTrust(this.settings.caFile ?? this.env['SSL_CERT_FILE'], (problem) => new SettingsError(problem));
   }

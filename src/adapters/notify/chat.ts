@@ -3,7 +3,10 @@ import { buildDiscordMessage, buildSlackMessage } from '../../core/notify/chat-m
 import type { Sender } from './attempt.ts';
 import { JSON_CONTENT, post } from './post.ts';
 
-/** A webhook URL as Discord shows it gets version 6 of the API, whose rate limits count milliseconds, not seconds. */
+/**
+ * Rewrites a Discord webhook URL to version 10 of the API. The URL as Discord shows it gets version 6, whose rate
+ * limits count milliseconds, not seconds.
+ */
 function selectDiscordVersion(url: URL): void {
   url.pathname = url.pathname.replace(/\/api\/(?:v[67]\/)?webhooks\//, '/api/v10/webhooks/');
 }

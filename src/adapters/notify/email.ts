@@ -41,7 +41,8 @@ export const sendEmail: Sender = async (notification, attempt) => {
   try {
     const message = { from, to: [...to], ...buildMessage(notification, from), signal: attempt.signal };
     const { rejected = [] } = await transport.sendMail(message);
-    // Another attempt would send the message twice to the other recipients.
+    // The message counts as delivered even if some recipients were rejected, because another attempt would send it
+    // twice to the others.
     if (rejected.length === 0) return { outcome: 'delivered' };
     return { outcome: 'delivered', warning: `the server rejected ${attempt.quote(rejected.join(', '))}` };
   } catch (error) {
@@ -55,7 +56,10 @@ export const sendEmail: Sender = async (notification, attempt) => {
 const getDomain = (from: string): string =>
   domainToASCII(from.slice(from.lastIndexOf('@') + 1).replace('>', '')) || FALLBACK_DOMAIN;
 
-/** Relays refuse a greeting that names the loopback address or no domain, which is all that most hosts know of themselves. */
+/**
+ * Chooses the name for SMTP's EHLO: the host's name if that is a real domain, else the sender's domain. Relays refuse a
+ * greeting that names the loopback address or no domain, which is all that most hosts know of themselves.
+ */
 export function chooseGreeting(hostName: string, from: string): string {
   const isDomain = (name: string): boolean => DOMAIN.test(name) && !/^localhost\.|\.local(?:domain|host)?$/i.test(name);
   return [hostName, getDomain(from)].find(isDomain) ?? FALLBACK_DOMAIN;
@@ -63,7 +67,8 @@ export function chooseGreeting(hostName: string, from: string): string {
 
 function buildMessage(notification: Notification, from: string) {
   return {
-    // A mail program would decode text that looks like an RFC 2047 word, and show what the escaping never saw.
+    // `=?` is broken up, because a mail program would decode text that looks like an RFC 2047 encoded word, and so show
+    // characters that were never escaped.
     subject: `[Windlass] ${formatTitle(notification).replaceAll('=?', '= ?')}`,
     text: `${[formatDetails(notification, MAX_TEXT_LENGTH), notification.url].filter(Boolean).join('\n')}\n`,
     date: new Date(notification.time),

@@ -8,9 +8,15 @@ import { openRequest } from '../http/outbound.ts';
 import { type Attempt, SettingsError, TIMEOUT_MS } from './attempt.ts';
 
 const MAX_RESPONSE_BYTES = 16 * 1024;
-/** A rejected login is among them, because the operator can correct the token while the message waits. */
+/**
+ * The statuses below 500 after which a message is sent again. A rejected login is among them, because the operator can
+ * correct the token while the message waits.
+ */
 const RETRIED_STATUSES = new Set([401, 403, 407, 408, 425, 429]);
-/** Traefik responds with this while the container behind it restarts, for example during a deploy of ntfy. */
+/**
+ * A 404 with this body is retried. Traefik sends it while the container behind it restarts, for example during a deploy
+ * of ntfy.
+ */
 const PROXY_NOT_FOUND = '404 page not found';
 
 export const JSON_CONTENT = { 'Content-Type': 'application/json' };

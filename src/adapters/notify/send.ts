@@ -32,7 +32,7 @@ export const sendNotification = (
   options: SendOptions,
 ): Promise<SendResult> => makeAttempt(settings, (attempt) => SENDERS[settings.kind](notification, attempt), options);
 
-/** Rejects only if `signal` aborts. GET is the one method that every monitor accepts. */
+/** Pings an uptime monitor with GET, the one method that every monitor accepts. Rejects only if `signal` aborts. */
 export const sendHeartbeat = (settings: HeartbeatSettings, options: SendOptions): Promise<SendResult> =>
   makeAttempt(
     { ...settings, name: 'heartbeat', kind: 'webhook' },

@@ -70,7 +70,8 @@ export function createIdentityProvider(options: IdentityProviderOptions): Identi
         });
         const claims = tokens.claims();
         if (!claims) throw new Error('the answer has no ID token');
-        // Some providers keep the ID token small, and give these claims only on request.
+        // Some providers keep the ID token small, and give `email_verified` and the groups only at the userinfo
+        // endpoint.
         const isComplete = 'email_verified' in claims && options.groupsClaim in claims;
         const userInfo =
           isComplete || !configuration.serverMetadata().userinfo_endpoint
@@ -141,7 +142,10 @@ function createFetch(caFile: string | undefined): oidc.CustomFetch {
   };
 }
 
-/** The library's own messages are general, and the details are in the fields and causes of its errors. */
+/**
+ * Runs `work`, and rethrows a failure with its details in the message. The OIDC library's own messages are general, and
+ * the details are in the fields and causes of its errors.
+ */
 async function explainFailure<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();

@@ -59,14 +59,18 @@ export async function findUnreadableInHelper(
   return path ? `the Docker engine may not read ${path.trim()}` : null;
 }
 
-/** `hasHelper` says whether a helper container may act for this user. It can fill a folder, but not create or rename one. */
+/**
+ * Says why this user could not replace the data at a path, or returns null. `hasHelper` says whether a helper container
+ * may act for this user. A helper can fill a folder, but not create or rename one.
+ */
 export async function findUnwritablePath(
   host: DataHost,
   { kind, path }: Exclude<DataLocation, { kind: 'volume' }>,
   hasHelper: boolean,
 ): Promise<string | null> {
   let folder = kind === 'file' ? dirname(path) : path;
-  // A folder that this user may not enter hides what is in it, and is then the one that refuses.
+  // The nearest folder that exists and can be inspected is checked. If this user may not enter it, it hides what is
+  // below it, and is itself the folder that refuses the write.
   const isHidden = async (): Promise<boolean> =>
     (await host.inspect(folder).catch((error: unknown) => (isDenied(error) ? null : Promise.reject(error)))) === null;
   while (folder !== dirname(folder) && (await isHidden())) folder = dirname(folder);

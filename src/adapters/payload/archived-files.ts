@@ -22,7 +22,10 @@ type ScanEntries = (visitor: EntryVisitor) => Promise<void>;
 type PlaceEntry = (name: string) => string | null;
 
 const TOO_LONG = 'its path is too long';
-/** Earlier versions archived such entries, which must not keep anyone from the other files. */
+/**
+ * The invalid entries that an extraction skips instead of failing. An existing archive may hold them, and they must not
+ * keep anyone from its other files.
+ */
 const SKIP_REASONS: Partial<Record<EntryCode, string>> = { ENTRY_NAME_LONG: TOO_LONG, ENTRY_DEVICE: 'it is a device' };
 
 export const archivedFiles: ArchivedFiles = {
@@ -66,7 +69,7 @@ async function readPayload(
     throw new Fault('PAYLOAD_CORRUPT', 'the stored payload does not match the manifest: its digest differs');
 }
 
-/** `path` is a byte string. */
+/** Joins a folder and a path from the archive, in which each character stands for one byte. */
 const below = (folder: string, path: string): Buffer =>
   Buffer.concat([Buffer.from(`${folder}/`), Buffer.from(path, 'latin1')]);
 const toName = (path: string): string => normalizeArchivePath(toByteString(path));
@@ -106,7 +109,8 @@ class FolderExtraction implements Extraction {
   }
 
   async #add(scan: ScanEntries, place: PlaceEntry, skipsZeros: boolean): Promise<void> {
-    // tar keeps the content of a hard link under its first name, which may not be selected.
+    // tar keeps the content of a hard link only under its first name, which may not be selected for extraction. A
+    // second scan then writes that content under the selected name.
     const standIns = new Map<string, string>();
     await this.#extract(scan, place, skipsZeros, (path, firstName) => {
       const first = place(firstName) ?? standIns.get(firstName);
@@ -180,7 +184,8 @@ class FolderExtraction implements Extraction {
   }
 
   commit(): ReturnType<Extraction['commit']> {
-    // A hard link can only name a regular file while there are no symlinks, so those to a symlink become copies of it.
+    // Hard links are created before any symlink exists, so they can only lead to regular files. A hard link to a
+    // symlink becomes a second symlink with the same target.
     for (const [path, first] of this.#hardLinks) {
       const symlink = this.#symlinks.get(first);
       if (symlink) this.#symlinks.set(path, symlink);
@@ -191,7 +196,8 @@ class FolderExtraction implements Extraction {
         this.#count(0);
       } else this.#skip(path, 'it is a hard link to an entry that was left out');
     }
-    // This fails if another entry lies below a link, because that entry's folder already has the name.
+    // Creating a symlink fails if the archive has another entry below it, because that entry's folder already has the
+    // link's name.
     for (const [path, entry] of this.#symlinks) {
       fs.symlinkSync(Buffer.from(toByteString(entry.linkTarget ?? ''), 'latin1'), below(this.#temp, path));
       restoreMetadata(below(this.#temp, path), entry);

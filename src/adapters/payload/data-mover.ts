@@ -129,7 +129,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     await host.ensureFolder(dirname(target));
     await host.copyFile(source, target);
     const [original, copy] = [await host.inspect(source), await host.inspect(target)];
-    // Without root, `cp` silently leaves the copy to this user.
+    // The copy's owner and mode are checked, because without root `cp` silently makes this user the owner.
     if (
       !original ||
       (['kind', 'uid', 'gid', 'mode', 'sizeBytes'] as const).some((field) => original[field] !== copy?.[field])
@@ -138,7 +138,10 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     if (original.kind === 'file') await host.compareFiles(source, target);
   }
 
-  /** Without root, only a helper container can read every file and keep its owner. */
+  /**
+   * Whether to run commands on the host instead of in a helper container. Without root, only a helper can read every
+   * file and keep its owner, so the host is then used only if no helper can run.
+   */
   const prefersHost = async (signal: AbortSignal): Promise<boolean> =>
     (await host.reachesVolumes()) || (await findHelperObstacle(signal)) !== null;
 

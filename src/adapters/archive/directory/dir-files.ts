@@ -145,8 +145,9 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
 }
 
 /**
- * A bad sector is damage, and so is something else in the file's place. A lack of access is not, nor is
- * the I/O error with which a network file system reports a lost server.
+ * Turns a failure to read a blob into a Fault. A bad sector counts as ARCHIVE_DAMAGED, and so does a link or folder in
+ * the place of the blob's file. A lack of access does not, nor does the I/O error with which a network file system
+ * reports a lost server.
  */
 async function toReadFault(error: unknown, path: string, digest: string): Promise<Fault> {
   const fault = asArchiveFault(error, `cannot read blob ${digest}`);

@@ -131,7 +131,8 @@ export class DirStore implements ArchiveStore {
           return true;
         });
       } catch (error) {
-        // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
+        // A read-only client cannot write the marker that keeps the blob from garbage collection. It needs none,
+        // because it cannot write a manifest that references the blob either.
         if (isReadOnlyError(error)) return true;
         throw error;
       }

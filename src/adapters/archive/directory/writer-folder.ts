@@ -10,7 +10,7 @@ import { type HeldLock, tryLock } from '../store-lock.ts';
 const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
 const DIGEST = /^[0-9a-f]{64}$/;
 const LOCK_FILE = 'owner';
-/** A marker expires after this long even if its writer is still running. */
+/** A marker file stops protecting its blob from garbage collection after this long, even if its writer still runs. */
 const MARKER_TTL_MS = 7 * 86_400_000;
 
 export class WriterFolder {
@@ -24,7 +24,10 @@ export class WriterFolder {
     this.#withLock = withLock;
   }
 
-  /** Creates the folder. Await this before writing, and before taking the store's lock, which it needs itself. */
+  /**
+   * Creates the writer's folder. Await this call before writing, and outside the store's lock, because it takes that
+   * lock itself.
+   */
   async ensureCreated(): Promise<void> {
     this.#created ??= this.#withLock(() => this.#create()).catch((error: unknown) => {
       this.#created = null;
@@ -49,7 +52,10 @@ export class WriterFolder {
     for (const digest of digests) await removeIfExists(unlink(join(folder, digest)));
   }
 
-  /** Returns the digests that running writers retain. Call it under the store's lock, after `removeAbandoned`. */
+  /**
+   * Returns the digests of the blobs that running writers have marked as in use, which garbage collection must keep.
+   * Call it under the store's lock, after `removeAbandoned`.
+   */
   async listRetained(nowMs: number): Promise<ReadonlySet<string>> {
     const retained = new Set<string>();
     for (const name of await listFolder(this.#incoming)) {

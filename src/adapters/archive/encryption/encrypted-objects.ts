@@ -1,5 +1,6 @@
 // Encrypts the content and names of a remote store's blobs, manifests and signatures. Nothing is written in plaintext
-// except markers. Objects that were stored before encryption was turned on remain readable and can be removed.
+// except markers, the small objects with which writers and garbage collection announce themselves. Objects that were
+// stored before encryption was turned on remain readable and can be removed.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { StoreEncryption } from '../../../ports/archive-backend.ts';
@@ -31,9 +32,12 @@ import {
   toPlainKey,
 } from './layout.ts';
 
-/** The size of a truncated object. It matches no blob, so the blob is uploaded again. */
+/** The size that `getSize` reports for a truncated object. It matches no blob, so the blob is uploaded again. */
 const INVALID_SIZE = -1;
-/** A chunk of 64 KiB can be decrypted only when it is whole and the next one has begun. */
+/**
+ * How far to download beyond a requested range. age encrypts in chunks of 64 KiB, and a chunk can be decrypted only
+ * when it is whole and the next one has begun.
+ */
 const READ_AHEAD_BYTES = 128 * 1024;
 
 export class EncryptedObjects implements RemoteObjects, StoreEncryption {
@@ -83,7 +87,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
 
   async write(key: string, bytes: Uint8Array): Promise<number> {
     if (isArchiveKey(key) || isResticKey(key)) return await this.#objects.write(...(await this.#encrypt(key, bytes)));
-    // Every change to the store starts with a marker, so this stops a client that lacks a key from changing anything.
+    // The object is a marker, with which a client announces that it is about to change the store. Every change starts
+    // with one, so this check stops a client that lacks one of the store's keys from changing anything.
     await this.#keyring.requireAll();
     return await this.#objects.write(key, bytes);
   }
@@ -123,7 +128,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
 
   async remove(key: string): Promise<boolean> {
     const encryptedKey = await this.#locate(key);
-    // Garbage collection removes many blobs, right after it has listed them.
+    // For a blob, the last listing of plaintext objects is trusted, because garbage collection removes many blobs right
+    // after it has listed them.
     const hadPlain =
       (await this.#mayExistInPlain(key, key.startsWith(PLAIN_BLOBS))) && (await this.#objects.remove(key));
     return (encryptedKey !== null && (await this.#objects.remove(encryptedKey))) || hadPlain;
@@ -177,9 +183,13 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     return keys === null ? null : toEncryptedKey(keys.nameKey, key);
   }
 
-  /** Consults the listing, because a request for the plaintext key would reveal the digest to the server. */
+  /**
+   * Reports whether the store may hold the object unencrypted. It consults the folder's listing, because a request for
+   * the object's plaintext name would reveal the digest to the server.
+   */
   async #mayExistInPlain(key: string, isListingCurrent = false): Promise<boolean> {
-    // A plaintext restic repository is a separate one, whose files must not mix with these.
+    // An unencrypted restic repository in the same store is a separate repository, whose files must not mix with those
+    // of the encrypted one.
     if (!isArchiveKey(key)) return !isResticKey(key);
     const folder = key.startsWith(PLAIN_BLOBS) ? PLAIN_BLOBS : PLAIN_MANIFESTS;
     const wasListed = this.#plainKeys.get(folder)?.has(key);
@@ -206,7 +216,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     { fromByte, endByte }: { readonly fromByte: number; readonly endByte: number | undefined },
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array> {
-    // The caller's own check sees only whole chunks, which a very slow server would take hours to complete.
+    // The caller checks the download's speed too, but sees only whole decrypted chunks. A very slow server would take
+    // hours to complete one, so the encrypted stream is checked here.
     const watch = (source: AsyncIterable<Uint8Array>) => requireProgress(source, DEFAULT_REMOTE_RETRY.deadlineMs);
     const source = watch(stream);
     try {

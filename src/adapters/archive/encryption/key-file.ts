@@ -49,7 +49,10 @@ export const listStoreKeys = (file: KeyFile): readonly string[] => [file.current
 export const computeStoreKeyId = (storeKey: string): string =>
   createHash('sha256').update(storeKey).digest('hex').slice(0, 16);
 
-/** Processes that share a controller key and create a store at the same time arrive at the same name key. */
+/**
+ * Derives the key that encrypts object names. It is not random, so that processes that share a controller key and
+ * create a store at the same time arrive at the same name key.
+ */
 export const deriveNameKey = (controllerKey: string): string =>
   createHmac('sha256', controllerKey).update('windlass store names v1').digest('hex');
 

@@ -19,7 +19,7 @@ import { ENCRYPTED_MANIFESTS, KEY_FOLDER } from './layout.ts';
 const KEY_FILE_NAME = /\/([0-9a-f]{16})-[0-9a-f]{16}\.age$/;
 const MAX_KEY_FILES = 1000;
 const MAX_KEY_FILE_BYTES = 1024 * 1024;
-/** Losing the only key file would lose the whole store. */
+/** Each key file is stored this many times, because losing the only key file would lose the whole store. */
 const KEY_FILE_COPIES = 2;
 
 export interface KeyringOptions {
@@ -67,7 +67,10 @@ export class Keyring {
     return this.#cached;
   }
 
-  /** A writer needs every key: otherwise it could reuse a blob that its own recipients cannot decrypt. */
+  /**
+   * Loads the store's keys, and throws if this controller cannot decrypt all of them. A writer needs every key, because
+   * it could otherwise reuse a stored blob that its own recipients cannot decrypt.
+   */
   async requireAll(): Promise<StoreKeys | null> {
     const keys = await this.refresh();
     if (keys?.isComplete === false) throw this.createIncompleteFault();
@@ -201,8 +204,8 @@ export class Keyring {
 }
 
 /**
- * Finds the files whose current key this controller may encrypt to: it generated the key for exactly these recipients,
- * and never gave it to a recipient that has been removed since.
+ * Finds the key files whose current store key this controller may encrypt new objects to. The controller must have
+ * generated that key for exactly `recipients`, and never have given it to a recipient that has been removed since.
  */
 function findUsableFiles(files: readonly OpenedKeyFile[], recipients: readonly string[]): readonly OpenedKeyFile[] {
   const own = files.filter((file) => file.isOwn);

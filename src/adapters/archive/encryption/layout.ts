@@ -17,8 +17,9 @@ const NAME_CIPHER = 'aes-256-cbc';
 const NAME_IV = new Uint8Array(16);
 
 /**
- * An encrypted store has this notice among its plaintext manifests. A version without encryption lists it as an archive
- * that is too new, and therefore neither shows an empty store nor prunes it. Its content must never change.
+ * An encrypted store has this notice among its plaintext manifests. A version of Windlass without encryption lists the
+ * notice as an archive that is too new, and therefore neither shows an empty store nor prunes the store. The notice's
+ * content must never change.
  */
 export const NOTICE = Buffer.from(
   '{"format":"windlass-archive","notice":"The archives in this store are encrypted with age.","version":1000000}',
@@ -27,7 +28,10 @@ const NOTICE_ID = createHash('sha256').update(NOTICE).digest('hex');
 export const NOTICE_KEY = `${PLAIN_MANIFESTS}${NOTICE_ID}.json`;
 export const NOTICE_SIGNATURE_KEY = `${PLAIN_MANIFESTS}${NOTICE_ID}.sig`;
 
-/** Whether the key belongs to a blob, manifest or signature. Markers and temporary files keep their names. */
+/**
+ * Whether the object key belongs to a blob, manifest or signature, whose names are encrypted. Markers and temporary
+ * files keep their names.
+ */
 export const isArchiveKey = (key: string): boolean => key.startsWith(PLAIN_BLOBS) || key.startsWith(PLAIN_MANIFESTS);
 
 /** restic names its files after their ciphertext, so the names reveal nothing and are kept. */

@@ -20,7 +20,8 @@ export function refuseEncrypted(objects: RemoteObjects): RemoteObjects {
     stream: async (...request) => await checkMissing(await objects.stream(...request)),
     getSize: (key) => objects.getSize(key),
     async write(key, bytes) {
-      // Every change to the store starts with a marker.
+      // Every change to the store starts by writing a marker object, so checking here stops all changes to an encrypted
+      // store.
       if (!isArchiveKey(key)) await assertPlain();
       return await objects.write(key, bytes);
     },

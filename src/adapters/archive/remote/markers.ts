@@ -14,12 +14,13 @@ export const WRITER_MARKERS = 'notes/writers/';
 /** Holds a marker for each running garbage collection or removal. */
 export const COLLECTOR_MARKERS = 'notes/collectors/';
 
-/** How often a writer renews its marker while it retains blobs. */
+/** How often a writer renews its marker while it has blobs that no manifest references yet. */
 const HEARTBEAT_MS = 5 * 60_000;
 /** How long a writer's marker is valid, according to the server's clock. */
 export const WRITER_TTL_MS = 60 * 60_000;
 /**
- * A collector's marker stays valid well after the collector stops deleting, because its last deletion may be delayed.
+ * How long the marker of a garbage collection is valid. That is well beyond the time at which the collection stops
+ * deleting, because its last deletion may be delayed.
  */
 const COLLECTOR_TTL_MS = 10 * 60_000;
 const DELETE_WINDOW_MS = 2 * 60_000;
@@ -51,7 +52,8 @@ export class RemoteMarkers {
   }
 
   /**
-   * Ensures that this writer has a current marker, and that no collector that could have missed it is still running.
+   * Ensures that this writer has a current marker in the store. It then waits for every garbage collection that may
+   * have started too early to see that marker.
    */
   async registerWriter(forceNewMarker = false): Promise<WriterMarker> {
     const current = forceNewMarker ? null : await this.#marker?.catch(() => null);
@@ -71,7 +73,10 @@ export class RemoteMarkers {
     await this.#removeMarkers(null);
   }
 
-  /** Runs `work` under a collector marker. `mayDelete` turns false well before that marker expires. */
+  /**
+   * Runs `work` while a marker in the store tells writers that objects are being deleted. `mayDelete` turns false well
+   * before that marker expires.
+   */
   async asCollector<T>(
     work: (collector: {
       readonly otherWriters: readonly RemoteObjectInfo[];

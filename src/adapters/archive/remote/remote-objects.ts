@@ -6,12 +6,12 @@ import type { BlobRef } from '../../../core/archive/manifest.ts';
 export const MAX_LISTED_KEYS = 5_000_000;
 
 /**
- * The folder for temporary files of small writes. Writing a marker is not itself protected by a marker, so garbage
- * collection removes these files only when they are old.
+ * The folder for the temporary files of small writes. Those include the markers that hold off garbage collection, so no
+ * marker protects such a write, and garbage collection removes these files only when they are old.
  */
 export const SMALL_TEMP_FOLDER = 'notes/parts/';
 
-/** Holds one restic repository for each node. */
+/** The folder of the store that holds one restic repository for each node. */
 export const NODES_FOLDER = 'restic-nodes/';
 /** The folder of the repository into which a replica copies the snapshots of `archives.restic`. */
 export const RESTIC_FOLDER = 'restic-copy/';
@@ -77,7 +77,10 @@ export interface RemoteObjects {
    * returning a partial list.
    */
   list(folder: string): Promise<readonly RemoteObjectInfo[]>;
-  /** Removes second copies of objects, which `list` does not show. Only garbage collection calls it. */
+  /**
+   * Removes the unencrypted duplicates of encrypted objects, which `list` does not show. Only garbage collection calls
+   * it.
+   */
   removeSuperseded?(mayDelete: () => boolean): Promise<void>;
   /** Aborts old incomplete uploads, which `list` does not show. */
   abortStaleUploads(olderThanMs: number): Promise<void>;

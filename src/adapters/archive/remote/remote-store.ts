@@ -66,7 +66,10 @@ export class RemoteStore implements ArchiveStore {
   readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
   #activeWrites = 0;
   #uploadCount = 0;
-  /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
+  /**
+   * Set while this instance collects garbage. The collection heeds only the markers of other writers, so this
+   * instance's own writes wait for the promise instead.
+   */
   #collecting: Promise<void> | null = null;
 
   constructor({ objects, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
@@ -125,7 +128,8 @@ export class RemoteStore implements ArchiveStore {
         return true;
       });
     } catch (error) {
-      // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
+      // A read-only client cannot write the marker that keeps the blob from garbage collection. It needs none, because
+      // it cannot write a manifest that references the blob either.
       if (error instanceof Fault && error.code === 'ARCHIVE_DENIED') return true;
       throw error;
     }
@@ -246,7 +250,10 @@ export class RemoteStore implements ArchiveStore {
 
   // --- maintenance
 
-  /** Removes nothing while a writer is active, because its next manifest may reference any blob. */
+  /**
+   * Removes the blobs that no manifest references, except those in `pins`. It removes nothing while a writer is active,
+   * because the writer's next manifest may reference any blob.
+   */
   async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
@@ -315,7 +322,10 @@ export class RemoteStore implements ArchiveStore {
 
   // --- internals
 
-  /** Runs `work` under a writer marker. The archives in `memberIds` cannot be removed meanwhile. */
+  /**
+   * Runs `work` while a marker in the store holds off the garbage collection of other processes. The archives in
+   * `memberIds` cannot be removed meanwhile.
+   */
   async #asWriter<T>(summary: string, work: () => Promise<T>, memberIds: readonly string[] = []): Promise<T> {
     while (this.#collecting !== null) await this.#collecting;
     this.#activeWrites += 1;
@@ -332,7 +342,7 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  /** Removes the marker once no blob is retained and no write is running. */
+  /** Removes this writer's marker from the store once no write is running and no blob is waiting for its manifest. */
   async #unregisterIfIdle(): Promise<void> {
     if (this.#retainedBlobs.size === 0 && this.#activeWrites === 0) await this.#markers.unregisterWriter();
   }

@@ -1,7 +1,10 @@
 // Ends a download that is too slow to finish.
 import { TransientError } from './retry.ts';
 
-/** A download must deliver this much per deadline. A slower server would never time out, yet never finish. */
+/**
+ * A download must deliver this much within each time window. Otherwise a very slow server would never time out, yet
+ * never finish.
+ */
 export const MIN_PROGRESS_BYTES = 16 * 1024;
 
 /**

@@ -50,7 +50,10 @@ export class S3Connection {
     return { Bucket: this.bucket, Key: `${this.root}${key}` };
   }
 
-  /** Await this before starting a timer, so that loading the SDK does not count against the server. */
+  /**
+   * Loads the AWS SDK and creates the client. Await this call before starting a timeout, so that the loading time does
+   * not count against the server.
+   */
   load(): Promise<LoadedS3Client> {
     this.#client ??= loadS3Client(this.#config).catch((error: unknown) => {
       this.#client = null;

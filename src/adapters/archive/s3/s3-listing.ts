@@ -51,7 +51,8 @@ export async function* listStaleS3Uploads(
     const page = await s3
       .send('cannot list incomplete uploads', (sdk) => new sdk.ListMultipartUploadsCommand(input))
       .catch((error: unknown) => {
-        // Some servers cannot list uploads, and it is a separate right. A lifecycle rule has to remove them then.
+        // Some servers cannot list incomplete uploads, and doing so needs a separate permission. A lifecycle rule of
+        // the bucket then has to remove such uploads.
         if (isS3Refusal(error)) return null;
         throw error;
       });

@@ -92,8 +92,9 @@ export interface S3Segment {
 }
 
 /**
- * Joins the segments into one object. The size of each but the last must be a multiple of `partBytes`. It prefers a
- * single request, which every server supports. A large object is copied in parts to meet the deadline.
+ * Joins temporary objects (segments) into one object by a copy on the server. The size of each segment but the last
+ * must be a multiple of `partBytes`. One small segment is copied with a single request, which every server supports. A
+ * large object is copied in parts to meet the deadline.
  */
 export async function joinS3Segments(
   s3: S3Connection,

@@ -14,7 +14,7 @@ import { S3Upload } from './s3-upload.ts';
 const MIB = 1024 * 1024;
 const PART_BYTES = 16 * MIB;
 const COPY_PART_BYTES = 512 * MIB;
-/** 8,192 parts, which is below the limit of 10,000. */
+/** The most that one temporary object of an upload holds. That is 8,192 parts, below S3's limit of 10,000. */
 const SEGMENT_BYTES = 128 * 1024 * MIB;
 /** Upload deadlines allow for an uplink as slow as 128 KiB/s. */
 const SLOWEST_BYTES_PER_MS = (128 * 1024) / 1000;
@@ -126,7 +126,10 @@ export class S3Objects implements RemoteObjects {
     return this.#s3.close();
   }
 
-  /** A bucket with versions keeps a deleted object, unless the request names its version. That is a separate right. */
+  /**
+   * Deletes a temporary object of an upload. A versioned bucket keeps a deleted object unless the request names its
+   * version. That needs a separate permission, so a refusal is ignored.
+   */
   async #removeSegment({ key, versionId }: S3Segment): Promise<void> {
     if (versionId !== undefined) {
       const input = { ...this.#s3.locate(key), VersionId: versionId };

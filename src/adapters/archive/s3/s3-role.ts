@@ -1,5 +1,5 @@
 // Gets temporary S3 credentials from a web identity, container or instance role. The AWS SDK's providers read their
-// variables from this process's environment, so the choice between them reads the same.
+// variables from this process's environment, so the role must be chosen from the same environment.
 import { Fault } from '../../../core/fault.ts';
 import type { Environment } from '../../http/proxy.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
@@ -12,8 +12,8 @@ const DEADLINE_MS = 30_000;
 export type RoleKind = 'web identity' | 'container' | 'instance';
 
 /**
- * Uses the order of the AWS SDKs. Unlike them, it never tries the instance metadata service unasked: outside AWS, that
- * address may belong to anyone.
+ * Chooses the kind of role that supplies credentials, in the order of the AWS SDKs. Unlike them, it never tries the
+ * instance metadata service unasked, because outside AWS that address may belong to anyone.
  */
 export function selectRole(env: Environment, useInstanceRole: boolean): RoleKind | null {
   const isDisabled = env['AWS_EC2_METADATA_DISABLED']?.toLowerCase() === 'true';
@@ -74,7 +74,7 @@ function mapRoleError(role: RoleKind, error: unknown): Error {
     readonly $metadata?: { readonly httpStatusCode?: number };
   };
   const status = statusCode ?? $metadata?.httpStatusCode;
-  // A parser's message quotes its input.
+  // A parser's error message quotes its input, which may hold the credentials, so that message is not shown.
   const isMalformed = error instanceof SyntaxError || status === 200;
   const detail = isMalformed ? 'the response is malformed' : String(message).replace(/[^\x20-\x7e]+/g, ' ');
   const text = `cannot get the credentials of the ${role} role: ${detail.slice(0, 300)}`;

@@ -13,7 +13,7 @@ interface S3UploadOptions {
   readonly target: { readonly key: string; readonly expected: BlobRef } | null;
   readonly partBytes: number;
   readonly copyPartBytes: number;
-  /** A multiple of both part sizes. */
+  /** The size at which an upload continues in a new temporary object. It is a multiple of both part sizes above. */
   readonly segmentBytes: number;
   readonly signal: AbortSignal | undefined;
   /** Stores a blob that fits in one part, and therefore needs no multipart upload. */

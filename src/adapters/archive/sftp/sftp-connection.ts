@@ -54,7 +54,10 @@ export interface SftpHandle {
   readonly session: object;
 }
 
-/** A pinned fingerprint does not reveal the key type, so every algorithm that avoids SHA-1 is offered. */
+/**
+ * The host key algorithms to offer when the type of the server's key is unknown, as with a configured fingerprint. The
+ * list has every algorithm that avoids SHA-1.
+ */
 const HOST_KEY_ALGORITHMS: readonly string[] = [
   'ssh-ed25519',
   'ecdsa-sha2-nistp256',
@@ -172,7 +175,7 @@ export class SftpConnection {
     const client = new ssh2.Client();
     const address = `${host}:${port}`;
     let unknownFingerprint: string | null = null;
-    // A newer OpenSSH also records kinds of keys for which the library would refuse to connect at all.
+    // A newer OpenSSH also writes key types to known_hosts for which the ssh2 library would refuse to connect at all.
     const usable = (keys.types ?? []).filter((type) => [...HOST_KEY_ALGORITHMS, 'ssh-dss'].includes(type));
     const types = usable.length > 0 ? usable : HOST_KEY_ALGORITHMS;
     const seconds = (2 * this.#deadlineMs) / 1000;
@@ -194,8 +197,9 @@ export class SftpConnection {
       };
       client.on('error', fail);
       client.on('close', () => fail(new Error('the connection was closed by the server')));
-      // Some servers, such as FreeBSD's, ask for the password only this way. A later question is for something else,
-      // such as a one-time code or a new password.
+      // Some servers, such as FreeBSD's, ask for the password only by keyboard-interactive login. The password answers
+      // only the first hidden prompt, because a later one asks for something else, such as a one-time code or a new
+      // password.
       let password = login.password ?? '';
       client.on('keyboard-interactive', (_name, _instructions, _language, prompts, finish) => {
         finish(prompts.map(({ echo }) => (echo ? '' : password)));

@@ -182,7 +182,7 @@ export function openApiClient(
         outgoing.on('error', (error) => resolve({ error, stale: outgoing.reusedSocket }));
         if (!request.upload) outgoing.end(payload);
         else {
-          // The failure of the source must win over the reset connection that it causes.
+          // If reading the upload fails, that error is reported, and not the connection reset that it causes.
           const source = Readable.from(request.upload).once('error', (error) => resolve({ error, stale: false }));
           pipeline(source, outgoing, () => {});
         }

@@ -1,5 +1,5 @@
-// The connection that all clients of one engine share. It opens the route on first use, finds out which engine answers,
-// and fails fast while the node is down.
+// The connection that all clients of one Docker engine share. It connects on first use, through an ssh tunnel if
+// needed, finds out which engine answers, and fails fast while the node is down.
 
 import type { Socket } from 'node:net';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
@@ -16,7 +16,10 @@ import type { Route } from './route.ts';
 export interface ConnectionLimits {
   /** The deadline for the first answer of a remote engine. */
   readonly remoteProbeMs: number;
-  /** How long an identity is trusted. An address can lead elsewhere while the old engine still runs. */
+  /**
+   * How long the engine's identity is trusted before it is asked for again. An address can come to lead to another
+   * engine while the old one still runs.
+   */
   readonly identityMs: number;
   readonly heartbeatMs: number;
   readonly minRetryMs: number;
@@ -36,7 +39,10 @@ const DEFAULT_LIMITS: ConnectionLimits = {
 const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSockets: 3 };
 /** An attempt that takes this long to fail has run into a timeout. */
 const SLOW_FAILURE_MS = 2_500;
-/** Many refused logins in a row get the controller banned from the host. */
+/**
+ * Lengthens the longest pause between attempts after a refused ssh login, because many refused logins in a row get the
+ * controller banned from the host.
+ */
 const REFUSED_LOGIN_FACTOR = 12;
 
 const STILL_CONNECTING = Symbol('still connecting');
@@ -60,7 +66,7 @@ interface Outage {
 type Labelled = { readonly Labels?: Readonly<Record<string, string>> | null };
 
 export class EngineConnection implements EngineGate {
-  /** Clients that are given this host pass every call through the connection. */
+  /** The endpoint to give to API clients. Each of their calls then first awaits `pass` of this connection. */
   readonly host: EngineHost;
   readonly #route: Route;
   readonly #verify: (identity: EngineIdentity) => Promise<void>;
@@ -141,7 +147,8 @@ export class EngineConnection implements EngineGate {
     this.#attempt ??= this.#connect().finally(() => {
       this.#attempt = null;
     });
-    // A manager without a quorum takes 20 seconds to identify itself. Its open socket shows that it is still there.
+    // A Swarm manager without a quorum takes 20 seconds to identify itself. Its open socket shows that it is still the
+    // same engine, so the old session is kept if the new answer is slow.
     if (
       !outage &&
       session?.identity.clusterId !== undefined &&
@@ -168,7 +175,7 @@ export class EngineConnection implements EngineGate {
       this.#session = session;
       if (this.#outage) this.#lastDownAtMs = performance.now();
       this.#outage = null;
-      // ssh has its own keep-alives.
+      // A remote engine is pinged to notice a dead link. An ssh tunnel needs no pings, because ssh has keep-alives.
       if (this.#isRemote() && !this.#route.tunnel) this.#heartbeat ??= this.#watchLink();
       return session;
     } catch (error) {
@@ -215,7 +222,9 @@ export class EngineConnection implements EngineGate {
     for (const listener of this.#lossListeners) listener();
   }
 
-  /** The socket of a node other than `local` is usually forwarded from elsewhere. */
+  /**
+   * Every node other than `local` counts as remote even with a unix socket, which is usually forwarded from elsewhere.
+   */
   #isRemote(): boolean {
     return this.host.node !== LOCAL_NODE || !this.#route.address.startsWith('unix://');
   }

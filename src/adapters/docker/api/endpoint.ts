@@ -21,16 +21,21 @@ export interface EngineHost {
   readonly node?: string;
   /** Set if `url` is the local end of a tunnel: the address in the settings, and the endpoint as the node sees it. */
   readonly forwarded?: { readonly address: string; readonly remoteUrl: string };
-  /** Every client must pass the gate before it uses `url`. The API client and `withEngine` do. */
+  /**
+   * Connects to the engine and checks its identity. Every client must call `gate.pass()` before it uses `url`, as the
+   * API client and `withEngine` do.
+   */
   readonly gate?: EngineGate;
 }
 
 export interface EngineGate {
-  /** Connects if necessary. Throws if the node is down, or if its engine is not the accepted one. */
+  /**
+   * Connects if necessary. Throws if the node is down, or if another engine answers than the one accepted for the node.
+   */
   pass(): Promise<EngineIdentity>;
   /** Reports a lost socket, so that the next call identifies the engine again. */
   invalidate(): void;
-  /** Calls `listener` when the link has gone silent. Returns a function that unsubscribes. */
+  /** Calls `listener` when the engine has stopped answering pings. Returns a function that unsubscribes. */
   onLoss(listener: () => void): () => void;
 }
 
@@ -96,7 +101,10 @@ export function resolveEngineHost(environment: Environment, settings: EngineSett
   return readContextHost(folder, context);
 }
 
-/** The Docker CLI and Compose reject `http://` and `https://`, and they run in another working directory. */
+/**
+ * Rewrites an `http://` or `https://` address to `tcp://`, because the Docker CLI and Compose reject both. The
+ * certificate folder is made absolute, because those programs run in another working directory.
+ */
 function toEngineHost(url: string, directory: string | null): EngineHost {
   const certificates = directory === null ? null : resolve(directory);
   if (!/^https?:\/\//.test(url)) return { url, certificates };

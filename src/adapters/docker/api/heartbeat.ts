@@ -1,11 +1,11 @@
-// Notices a link that has gone silent. Without it, a call or an event stream would wait for many minutes. TCP keep-alive
-// is not enough, because a proxy in between answers it.
+// Notices that the network link to a Docker engine has gone silent. Otherwise a call or an event stream would wait for
+// many minutes. TCP keep-alive is not enough, because a proxy in between answers it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../../core/fault.ts';
 import { openApiClient } from './client.ts';
 import type { EngineHost } from './endpoint.ts';
 
-/** One miss may be this process's own delay. */
+/** How many pings in a row must go unanswered. A single miss may be caused by a delay in this process. */
 const MAX_MISSES = 2;
 
 /** Pings the engine until it stops answering, and resolves then. Rejects when `signal` aborts. */

@@ -9,7 +9,10 @@ const DROPPED_CHARACTERS = 4 * 1024;
 
 const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d) /;
 
-/** The engine repeats a `timestamp` for each 16 KiB of a line. Left inside a secret, it would defeat the redaction. */
+/**
+ * Hides the secrets in a log line and removes its `timestamp`. The engine repeats the timestamp for each 16 KiB of a
+ * line, and one that is left inside a secret would defeat the redaction.
+ */
 export function redactLogLine(text: string, redact: (text: string) => string, timestamp = ''): string {
   const redacted = redact(timestamp === '' ? text : text.replaceAll(timestamp, ''));
   if (Buffer.byteLength(text) < MAX_LOG_LINE_BYTES) return redacted;

@@ -2,7 +2,10 @@
 import { Fault } from '../../../core/fault.ts';
 import type { ApiClient, ApiResponse } from './client.ts';
 
-/** The client's own deadline applies to a manager, and to every engine if `deadlineMs` is null. */
+/**
+ * Requests `/info` within `deadlineMs`. For a Swarm manager, or if `deadlineMs` is null, only the client's own deadline
+ * applies.
+ */
 export async function requestInfo(
   client: ApiClient,
   deadlineMs: number | null,

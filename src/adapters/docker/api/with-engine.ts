@@ -1,4 +1,5 @@
-// Runs a program that connects to the engine by itself under the same rules as an API call.
+// Runs a program that connects to the Docker engine by itself, such as Compose. As for an API call, the engine's
+// identity is checked first, and a dead connection ends the run.
 import { raceAbort } from '../../../core/async/race.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
 import { toAbortFault } from './client.ts';
@@ -18,7 +19,8 @@ export async function withEngine<T>(
   try {
     return await work(AbortSignal.any([signal, lost.signal]));
   } catch (error) {
-    // A program reports a lost connection in many ways, so the connection is asked for the cause.
+    // A program reports a lost connection in many ways. `gate.pass()` throws one clear error instead if the engine is
+    // down.
     if (!signal.aborted) await gate.pass();
     throw error;
   } finally {
@@ -26,7 +28,10 @@ export async function withEngine<T>(
   }
 }
 
-/** Other callers share the attempt to connect, so `signal` ends only the wait for it. */
+/**
+ * Waits until the engine is connected and verified. Other callers share the attempt to connect, so `signal` ends only
+ * this caller's wait.
+ */
 export async function passGate(gate: EngineGate, signal: AbortSignal | undefined): Promise<EngineIdentity> {
   try {
     signal?.throwIfAborted();

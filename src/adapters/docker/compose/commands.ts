@@ -105,7 +105,10 @@ export function openCompose(options: {
     readonly args: readonly string[];
     readonly cwd: string;
     readonly env?: Readonly<Record<string, string>>;
-    /** Selects the engine with flags and leaves these variables unset, because the environment would override the project's .env. */
+    /**
+     * Variables, such as DOCKER_HOST, to leave out of Compose's environment, where they would override the project's
+     * .env. If this is set, the engine is selected with flags.
+     */
     readonly without?: readonly string[];
     readonly stdin?: string;
     readonly deadlineMs: number;
@@ -117,7 +120,8 @@ export function openCompose(options: {
   }): Promise<RunOutput> {
     const { program: path, prefixArgs } = input.compose;
     const env = { ...buildEnvironment(), ...input.env };
-    // The path of a tunnel differs in each process and means nothing on the node, so it must not enter a model.
+    // The local socket of an ssh tunnel differs in each process and means nothing on the node, so it must not end up in
+    // the resolved Compose project. The node's own socket is named instead.
     const url = options.host.forwarded?.remoteUrl ?? options.host.url;
     if (input.without) env['DOCKER_HOST'] = url;
     for (const name of input.without ?? []) delete env[name];
@@ -237,7 +241,9 @@ export function openCompose(options: {
             });
           });
         let output = await config(ENGINE_VARIABLES);
-        // `up` fills in a variable that a service only passes through, so the model must too. DOCKER_HOST defaults to the engine.
+        // The first run lacked DOCKER_HOST and DOCKER_CONFIG. If a service passes one of them through without a value,
+        // `up` would fill it in, so the project is resolved again with that variable set. The same happens if the
+        // project interpolates an unset DOCKER_HOST, which defaults to the engine's address.
         const { stdout, stderr } = output;
         const unneeded = ENGINE_VARIABLES.filter(
           (name) =>
@@ -300,7 +306,8 @@ export function openCompose(options: {
       const env: Record<string, string> = {
         ...buildEnvironment(input.model.environment),
         ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }),
-        // The project folder is no checkout, and git would obey a `.git/config` that a container wrote there.
+        // buildx must not run git here. The project folder is not a checkout, and git would obey a `.git/config` that a
+        // container wrote there.
         BUILDX_GIT_INFO: 'false',
       };
       let helperFailure: string | undefined;

@@ -1,6 +1,7 @@
-// Gives the caller's environment to the credential helpers of a build, but not to Compose, where a Compose file could
-// read it through build arguments and secrets. Compose finds stand-ins first in its PATH. They pass each request over a
-// private socket to this process, which runs the real helper, so no credential is written to disk.
+// Gives the caller's environment to the Docker credential helpers of a build, but not to Compose, where a Compose file
+// could read it through build arguments and secrets. Small scripts with the helpers' names come first in Compose's
+// PATH. They pass each request over a private socket to this process, which runs the real helper, so no credential is
+// written to disk.
 import { once } from 'node:events';
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';

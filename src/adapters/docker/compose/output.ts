@@ -6,7 +6,10 @@ import { classifyEngineError } from '../engine-errors.ts';
 export const MAX_ERROR_LINES = 12;
 /** Limits the message about an invalid file, because an include cycle can produce a very long one. */
 const MAX_MESSAGE_LENGTH = 1_000;
-/** Compose 5 has one of these in `status` and the action in `text`. Compose 2 has the action in `status`. */
+/**
+ * The generic states of a progress event. Compose 5 has one of them in `status`, and the action in `text`. Compose 2
+ * has the action in `status`.
+ */
 const PROGRESS_STATES: ReadonlySet<unknown> = new Set(['Working', 'Done', 'Warning', 'Error']);
 
 /** Parses one line of `--progress json` output. Returns null for a line without information. */

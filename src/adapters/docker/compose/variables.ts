@@ -3,13 +3,16 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ResolveInput } from '../../../ports/container-engine.ts';
 
-/** In the process environment, these would select the engine, the programs that run, or how Compose behaves. */
+/**
+ * Variable names that a stack may not set in Compose's process environment, where they would select the engine, the
+ * programs that run, or how Compose behaves.
+ */
 export const RESERVED_NAMES =
   /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*|CLI_.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*|GCONV_PATH|GLIBC_TUNABLES|BASH_ENV|BASH_FUNC_.*|SHELLOPTS)$/;
 
 /**
- * Compose spends about a quarter of a short run on garbage collection. A project would see the variable that postpones
- * it, so it is set only if none of the `texts` that Compose reads names it.
+ * Returns GOGC, which postpones Go's garbage collection. Compose spends about a quarter of a short run on that. A
+ * project could interpolate the variable, so it is set only if none of the `texts` that Compose reads names it.
  */
 export const getRuntimeSettings = (texts: readonly string[]): Readonly<Record<string, string>> =>
   texts.some((text) => text.includes('GOGC')) ? {} : { GOGC: '400' };
@@ -22,16 +25,21 @@ export async function listEnvFiles(
   const lines = Object.entries(input.environment)
     .filter(([name]) => RESERVED_NAMES.test(name) && /^\w+$/.test(name))
     .map(([name, value]) => `${name}="${value.replace(/[\\"$]/g, '\\$&')}"\n`);
-  // An empty list must still replace .env, which takes at least one file.
+  // An empty `envFiles` means that Compose must not read .env. That takes at least one `--env-file`, so the temporary
+  // file is then passed even if it is empty.
   if (lines.length === 0 && input.envFiles?.length !== 0) return input.envFiles ?? [];
   const reserved = await writeTemporary('vars.env', lines.join(''));
   const dotenv = join(input.directory, '.env');
   const hasDotenv = (await stat(dotenv).catch(() => null))?.isFile();
-  // First so that the other files can refer to the variables, and last so that they cannot override them.
+  // The file with the reserved variables comes first so that the other files can refer to them, and again last so that
+  // those files cannot override them.
   return [reserved, ...(input.envFiles ?? (hasDotenv ? [dotenv] : [])), reserved];
 }
 
-/** The values for `--profile`. The caller has already chosen them; an empty name stops Compose from falling back to the variable. */
+/**
+ * Returns the values for `--profile`, which the caller has already chosen. If there are none, an empty name stops
+ * Compose from falling back to COMPOSE_PROFILES.
+ */
 export const listProfiles = ({ profiles, environment }: ResolveInput): readonly string[] =>
   profiles.length === 0 && environment['COMPOSE_PROFILES'] ? [''] : profiles;
 

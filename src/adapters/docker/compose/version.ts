@@ -6,7 +6,10 @@ import type { ComposeProgram } from './find-compose.ts';
 export interface InstalledCompose extends ComposeProgram {
   /** As Compose prints it. Some packages, such as conda-forge's, print `dev`. */
   readonly version: string;
-  /** The version, extended for a build without a number so that an upgrade changes it. */
+  /**
+   * Equals `version` if that is a number. Otherwise the program's size is appended, so that an upgrade changes the
+   * value.
+   */
   readonly build: string;
   readonly dialect: ComposeDialect;
 }

@@ -24,7 +24,10 @@ export { HELPER_TMP, type HelperBind } from './container-request.ts';
  */
 const DATA_HELPER = 'payload';
 const COMMAND_TIMEOUT_MS = 10 * 60_000;
-/** The engine mounts a network volume when the container starts. */
+/**
+ * The time limit for starting a container with a stack's data. It is long, because the engine mounts a network volume
+ * at that moment.
+ */
 const MOUNT_TIMEOUT_MS = 15 * 60_000;
 const MAX_OUTPUT_BYTES = 512 * 1024 * 1024;
 /**
@@ -38,7 +41,10 @@ const REMOVE_TIMEOUT_MS = 30_000;
 const REMOVE_POLL_MS = 50;
 const EXIT_POLL_MS = 10;
 const FRAME_HEADER_BYTES = 8;
-/** A program for another CPU exits at once, and its container is then removed. */
+/**
+ * The engine's messages for a program that cannot run. They include those for a stopped or missing container, because a
+ * program for another CPU exits at once, and its container is then removed.
+ */
 const CANNOT_RUN = /executable file not found|exec format error|is not running|no such container/i;
 
 type Role = keyof typeof MAX_LIFETIME;
@@ -126,7 +132,8 @@ export class HelperContainers {
     };
     const close = async (): Promise<void> => {
       lifeline?.destroy();
-      // A command whose end is unknown may be in the middle of a write. The container removes itself.
+      // If the connection to a command was lost, that command may be in the middle of a write. The container is then
+      // not killed, and removes itself later.
       if (!hasLostCommand) await kill().catch(() => {});
     };
     try {
@@ -166,7 +173,7 @@ export class HelperContainers {
     };
   }
 
-  /** Starts a container whose only process is the program, so that its image needs no other. */
+  /** Starts a container whose only process is the program, so that its image needs no other program. */
   async spawn(spec: HelperSpec, options: ProcessOptions): Promise<HelperProcess & DataHelper> {
     const { command, signal } = options;
     const client = this.#client;
@@ -221,7 +228,8 @@ export class HelperContainers {
   }
 
   /**
-   * The request cannot be cancelled, because the container might then appear after the caller has tried to remove it.
+   * Creates the container. The request takes no abort signal, because after a cancellation the container might appear
+   * only once the caller has tried to remove it.
    */
   async #create(name: string, role: Role, spec: HelperSpec, command: readonly string[]): Promise<void> {
     const body = buildCreateRequest(spec, { role, owner: this.#owner, command });
@@ -255,7 +263,10 @@ export class HelperContainers {
     }
   }
 
-  /** A container that was never started cannot remove itself. */
+  /**
+   * Removes the helper containers that ended processes created but never started. Such a container cannot remove
+   * itself.
+   */
   async #removeUnstarted(): Promise<void> {
     if (this.#hasCleanedUp) return;
     const query = {
@@ -273,7 +284,10 @@ export class HelperContainers {
     this.#hasCleanedUp = true;
   }
 
-  /** The programs of BusyBox have the same names, but not the options that make a write safe. */
+  /**
+   * Checks that a configured helper image has the GNU programs. Those of BusyBox have the same names, but not the
+   * options that make a write safe.
+   */
   async #verifyPrograms(container: string): Promise<void> {
     if (this.#areProgramsVerified) return;
     for (const program of GNU_PROGRAMS)
@@ -309,7 +323,10 @@ export class HelperContainers {
     return (await this.#client.json<{ Id: string }>({ method: 'POST', path: `${container}/exec`, body, signal })).Id;
   }
 
-  /** A cut connection ends the output as an exit does, so the engine has to confirm the exit. */
+  /**
+   * Returns the exit code of a command once the engine confirms its exit. The end of the output is no proof, because a
+   * cut connection looks the same.
+   */
   async #awaitExec(id: string, command: readonly string[], signal: AbortSignal): Promise<number> {
     for (let tries = 0; tries < 200; tries += 1) {
       const state = await this.#client.json<{ Running: boolean; ExitCode: number | null }>({

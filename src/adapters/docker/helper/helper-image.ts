@@ -76,7 +76,8 @@ export class HelperImage {
       archives.delete(kind);
       if (isRepeated) throw this.createFault(error.message);
     });
-    // An upgrade of the host has replaced a program since the archive was described.
+    // Packing fails if an upgrade of the host has replaced a program since the image's name was computed. The image is
+    // then built once more.
     if (!packed) return await this.#ensure(kind, true);
     const query = { quiet: true };
     const { body } = await client.send({

@@ -25,7 +25,10 @@ export const OWN_ARCHITECTURE: string =
 const REPOSITORY = 'windlass-helper';
 const RUN_TIMEOUT_MS = 30_000;
 
-/** restic is several times the size of all other programs, so only the nodes that need it get the image that has it. */
+/**
+ * The image `files` has the basic programs, and `restic` adds restic. restic is several times the size of all other
+ * programs, so only the nodes that need it get that image.
+ */
 export type ImageKind = 'files' | 'restic';
 
 export interface ImageArchive {
@@ -71,7 +74,7 @@ export async function buildImageArchive(run: Programs['run'], kind: ImageKind): 
       ...(await Promise.all(libraries.map((path) => readEntry(path, path)))),
     ]);
   const layerDigest = sha256Hex(await packLayer());
-  // The image has no cache for the dynamic linker.
+  // The library folders go into LD_LIBRARY_PATH, because the image has no cache for the dynamic linker.
   const libraryPath = [...new Set(libraries.map((path) => dirname(path)))].join(':');
   const config = encodeJson({
     architecture: OWN_ARCHITECTURE,

@@ -13,7 +13,7 @@ import type { HelperImage } from './helper-image.ts';
 import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './temporary-container.ts';
 
 const LOOPBACK = '127.0.0.1';
-/** Each connection costs three processes on the node. */
+/** The limit on open connections to one forwarded port. Each connection costs three processes on the node. */
 const MAX_CONNECTIONS = 256;
 /**
  * A relay helper ends after this long, in case the node never notices that this process has gone. The next connection
@@ -24,8 +24,9 @@ const REMOVE_TIMEOUT_MS = 5_000;
 const NOBODY = '65534:65534';
 
 /**
- * The arguments are a port and the addresses to try. The script writes to standard error only if none accepts. bash cannot
- * close one direction of a socket, so the server gets some time to answer after the client has finished.
+ * The bash script that relays one connection. Its arguments are a port and the addresses to try, and it writes to
+ * standard error only if no address accepts. bash cannot close one direction of a socket, so the server gets some time
+ * to answer after the client has finished.
  */
 const RELAY_SCRIPT = `port=$1; shift
 for address; do

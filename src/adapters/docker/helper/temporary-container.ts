@@ -1,10 +1,14 @@
-// The labels and the removal of helper containers, and the creation of one that only gives the archive API a volume.
+// Labels and removes helper containers. It also creates a container that is never started, through which Docker's
+// archive API (`docker cp`) can reach a volume.
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ApiClient } from '../api/client.ts';
 
 /** Marks helper containers, so that those left by a crash can be found. */
 export const helperLabel = LABELS.helper;
-/** The value of that label for a helper that only reaches a node's files. Observation and events ignore it. */
+/**
+ * The value of `helperLabel` for a helper that only reaches a node's files. Windlass ignores such containers when it
+ * reads the engine's state and events.
+ */
 export const FILES_HELPER = 'files';
 export const helperOwnerLabel = LABELS.helperOwner;
 

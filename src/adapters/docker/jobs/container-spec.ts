@@ -125,7 +125,10 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
 const dropUnsetVariables = (environment: ComposeService['environment'] = {}): Record<string, string> =>
   Object.fromEntries(Object.entries(environment).flatMap(([name, value]) => (value === null ? [] : [[name, value]])));
 
-/** Includes what `volumes_from` services declare: before a deploy, their containers are missing or out of date. */
+/**
+ * Lists a service's mounts, including those that it inherits through `volumes_from`. They come from the Compose
+ * project, because before a deploy the other services' containers are missing or out of date.
+ */
 function listVolumes(project: ComposeProject, service: string): readonly ComposeMount[] {
   const inherited = listVolumesFrom(project.services[service] ?? {})
     .filter(({ kind }) => kind === 'service')

@@ -29,7 +29,8 @@ export function buildCreateRequest(spec: JobContainerSpec, mounts: object, netwo
       RestartPolicy: { Name: 'no' },
       // An init process reaps the orphaned children of a script.
       Init: true,
-      // Hook signals, and the outcome after a crash, are read from the log, so the service's log driver is not used.
+      // Windlass reads from the log what a hook prints for it, and the job's outcome after a crash, so the service's
+      // log driver is not used.
       LogConfig: interactive ? { Type: 'none' } : { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
       Privileged: service.privileged === true,
       ReadonlyRootfs: service.read_only === true,

@@ -75,7 +75,10 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
   const startContainer = (name: string, signal: AbortSignal) =>
     client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
 
-  /** A service without a container has no anonymous volumes yet, and its other mounts are in `spec.mounts`. */
+  /**
+   * Turns `volumes_from` into container references. A service without a container is skipped: it has no anonymous
+   * volumes yet, and its other mounts are in `spec.mounts`.
+   */
   async function resolveVolumesFrom(input: JobInput, spec: JobContainerSpec, signal: AbortSignal): Promise<string[]> {
     const labels = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.oneOff}=False`];
     const entries: string[] = [];

@@ -20,7 +20,10 @@ export function toEngineMounts(
   };
 }
 
-/** An older engine drops an option that it does not know, and the job would see more than its service does. */
+/**
+ * Throws if the engine is too old for a mount's options. An older engine drops an option that it does not know, such as
+ * a subpath, and the job would then see more than its service does.
+ */
 function checkSupported({ kind, target, options }: JobContainerMount, apiVersion: string): void {
   const minor = minimumApiMinor(kind, options);
   if (Number(apiVersion.split('.')[1]) < minor)
@@ -36,7 +39,10 @@ function minimumApiMinor(kind: JobContainerMount['kind'], { volume, bind }: Moun
   return bind?.recursive === 'readonly' ? 44 : 0;
 }
 
-/** Only the string form can relabel for SELinux. It has no subpath or recursion, and always creates a missing source. */
+/**
+ * Whether a mount must be given in `Binds` as `SOURCE:TARGET:FLAGS`. Only that form can relabel for SELinux. It
+ * supports no subpath or recursion, and always creates a missing source.
+ */
 function needsBindString({ kind, source, createsHostPath, options: { bind, volume } }: JobContainerMount): boolean {
   if (!bind?.selinux || source === '') return false;
   return kind === 'bind' ? createsHostPath && !bind.recursive : !volume?.subpath;

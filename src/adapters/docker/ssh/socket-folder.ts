@@ -12,7 +12,7 @@ const USABLE_PARENT = /^\/[\w./-]{0,55}$/;
 /** A younger folder may belong to a process that is still connecting. */
 const ABANDONED_MS = 60_000;
 
-/** Creates nothing. */
+/** Returns a random path for the tunnel's socket. It creates neither the folder nor the socket. */
 export function chooseSocketPath(): string {
   const parent = USABLE_PARENT.test(tmpdir()) ? tmpdir() : '/tmp';
   return join(parent, `windlass-ssh-${randomBytes(8).toString('hex')}`, SOCKET_NAME);
@@ -30,7 +30,7 @@ export function removeSocketFolder(socketPath: string): void {
   if (isPrivateFolder(dirname(socketPath))) rmSync(dirname(socketPath), { recursive: true, force: true });
 }
 
-/** Removes the folders that killed processes left next to this one. */
+/** Removes the socket folders that killed Windlass processes left next to the folder of `socketPath`. */
 export function removeAbandonedFolders(socketPath: string): void {
   const parent = dirname(dirname(socketPath));
   for (const name of readdirSync(parent)) {

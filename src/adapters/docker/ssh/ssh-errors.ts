@@ -54,7 +54,10 @@ export function explainSshExit(output: string, target: SshTarget): SshError {
   return new SshError('network', reason || 'the ssh connection was closed');
 }
 
-/** sshd gives the same answer for each of these causes, so `socket` is what a remote `test` found out. */
+/**
+ * Explains why sshd did not forward the engine's socket. sshd gives the same answer for every cause, so the caller
+ * passes in `socket` what the `test` command found out on the remote host.
+ */
 export function explainRefusedForwarding(
   socket: 'writable' | 'denied' | 'missing' | 'unknown',
   target: SshTarget,

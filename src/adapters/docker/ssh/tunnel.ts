@@ -67,7 +67,8 @@ export class SshTunnel {
     await sleep(MESSAGE_DELAY_MS);
     if (this.#ssh === null || this.#ssh.exit !== null) return this.#ssh?.exit ?? null;
     if (!/channel \d+: open failed/.test(this.#ssh.process.takeErrorOutput())) return null;
-    // Group membership and sshd's settings are fixed at login, so a correction needs a new connection.
+    // The tunnel is closed, because group membership and sshd's settings are fixed at login. A correction on the host
+    // takes effect only in a new connection.
     const error = explainRefusedForwarding(await this.#inspectRemoteSocket(), this.#target);
     this.#ssh.exit ??= error;
     this.#ssh.process.kill();

@@ -17,9 +17,11 @@ import { toSwarmFault } from './swarm-errors.ts';
 export interface DockerSwarmOptions {
   /** The node's own engine. */
   readonly host: EngineHost;
-  /** The managers that stand in for it. */
+  /** Other managers of the same Swarm, which are used when the node's own engine does not answer. */
   readonly otherManagers?: readonly EngineHost[];
-  /** Without it, any cluster is accepted. */
+  /**
+   * Checks that a manager belongs to the cluster that is recorded for the node. Without it, any cluster is accepted.
+   */
   readonly cluster?: ClusterCheck;
   readonly run: Run;
   /** Supplies PATH, HOME and DOCKER_CONFIG. It defaults to `process.env`. */
@@ -37,7 +39,10 @@ export interface DockerSwarm extends Swarm {
 const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSockets: 16 };
 const ANY_CLUSTER: ClusterCheck = { isKnown: () => false, verify: () => {} };
 const IN_USE = /in use by|has active endpoints/i;
-/** Network events are left out: each task on the manager raises several, and the engine's own stream has them. */
+/**
+ * The Swarm events to watch. Network events are left out, because each task on the manager raises several, and the
+ * engine's ordinary event stream has them already.
+ */
 const EVENT_FILTERS = JSON.stringify({ type: ['service', 'node', 'config', 'secret'] });
 
 const objectPath = (kind: string, id: string, suffix = ''): string => `/${kind}s/${encodeURIComponent(id)}${suffix}`;

@@ -12,7 +12,7 @@ export interface ManagerLimits {
   readonly readMs: number;
   /** How long the preferred manager may take before the others are asked too. */
   readonly patienceMs: number;
-  /** How long a substitute stays preferred before the node's own engine is tried again. */
+  /** After a failover, how long the other manager stays preferred before the node's own engine is tried again. */
   readonly substituteMs: number;
 }
 
@@ -73,7 +73,10 @@ export class Managers {
     }
   }
 
-  /** Returns a manager that has just answered for the accepted cluster, which takes a quorum. */
+  /**
+   * Returns a manager that has just confirmed that it belongs to the node's cluster. It can do so only while the
+   * cluster has a quorum.
+   */
   async select(signal: AbortSignal | undefined): Promise<Manager> {
     const substitute =
       this.#substitute && performance.now() < this.#substitute.untilMs ? this.#substitute.client : null;
@@ -84,7 +87,8 @@ export class Managers {
     const first = this.#check(preferred, checking);
     const othersTurn = Promise.withResolvers<unknown>();
     first.catch(othersTurn.resolve);
-    // Until the cluster is known, a mistaken address must not win by being faster than the node's own engine.
+    // The other managers are asked early only if the node's cluster is already recorded. Until then, a mistaken address
+    // must not win by being faster than the node's own engine.
     const timer = this.#cluster.isKnown() ? setTimeout(othersTurn.resolve, this.#limits.patienceMs) : undefined;
     try {
       const manager = await Promise.any(
@@ -112,7 +116,10 @@ export class Managers {
     return { client, clusterId, isOwn };
   }
 
-  /** The client's own deadline would put the engine's connection in doubt, although only the cluster hangs. */
+  /**
+   * Runs `work` with a shorter deadline than the API client's. A timeout of the client would mark the engine's
+   * connection as doubtful, although only the cluster hangs.
+   */
   async #withDeadline<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const deadline = new AbortController();
     const timer = setTimeout(() => deadline.abort(new Fault('ENGINE_TIMEOUT', 'timed out')), this.#limits.readMs);
@@ -127,7 +134,10 @@ export class Managers {
     }
   }
 
-  /** With several managers, the loss of one says nothing about the node's own engine. */
+  /**
+   * Reports an unreachable manager as SWARM_UNAVAILABLE instead of ENGINE_UNREACHABLE if the node has several managers,
+   * because the loss of one says nothing about the node's own engine.
+   */
   #limitToSwarm(error: unknown): unknown {
     if (this.#all.length === 1 || !isOutage(error) || error.code !== 'ENGINE_UNREACHABLE') return error;
     return new Fault('SWARM_UNAVAILABLE', `lost a Swarm manager during a call: ${error.message}`, {

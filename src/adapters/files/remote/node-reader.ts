@@ -65,7 +65,10 @@ export class NodeReader {
   readonly hash: HashBlob = async (path, stats) =>
     stats.size > MAX_READ_BYTES || !(stats.isFile() || stats.isSymbolicLink()) ? null : this.#hash({ path, stats });
 
-  /** A blob ID covers a header too, which no GNU program can add, so the content is fetched. */
+  /**
+   * Returns the git blob IDs of the files. Git hashes a header together with the content, and no GNU program can add
+   * that header, so the content is fetched from the node and hashed here.
+   */
   readonly #hash = createBatch(async (files: readonly NodeFile[]) => {
     const ids = new Map<string, string>();
     for await (const { path, content } of this.#fetchInChunks(files))
@@ -179,7 +182,8 @@ export class NodeReader {
       command: ['tar', '-cf', '-', ...options, '-T', '-'],
       stdin: encodePaths(paths),
     });
-    // With the codes 1 and 2, tar skipped a file or saw it change. That file then matches no blob.
+    // With the exit codes 1 and 2, tar skipped a file or saw it change. That is no error here: the file's hash then
+    // matches no git blob.
     if (result.exitCode > 2) throw this.#createFault(describeExit(result));
     return unpackTar(result.stdout);
   }

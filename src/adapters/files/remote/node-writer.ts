@@ -54,9 +54,12 @@ export interface StepResults {
 
 export interface WriteTarget {
   readonly node: string;
-  /** It is created if it is missing. */
+  /** The folder on the node that is changed. It is created if it is missing. */
   readonly directory: string;
-  /** STATE/stacks/ID, if the folder belongs to a stack or copies are saved there. */
+  /**
+   * The stack's directory in the state directory (`stacks/ID`), if the folder belongs to a stack or replaced files are
+   * saved there. Otherwise it is null.
+   */
   readonly stackDir: string | null;
 }
 
@@ -129,7 +132,7 @@ export class NodeWriter {
   async #runAll(commands: readonly (readonly string[])[]) {
     const session = await this.#open();
     if (commands.length === 1) return session.run({ command: ['env', ...commands[0]!] });
-    // On standard input, a lost connection could cut the last command short.
+    // The commands are uploaded as a file first. On standard input, a lost connection could cut the last command short.
     const content = Buffer.from(commands.map((command) => `${command.map(escapeForXargs).join(' ')}\n`).join(''));
     await this.upload([{ path: 'steps', kind: 'file', content }]);
     return session.run({ command: ['xargs', '-x', '-L1', '-a', `${HELPER_TMP}/steps`, 'env'] });
@@ -154,7 +157,8 @@ export class NodeWriter {
     ]);
     if (stackDir === null) return session;
     try {
-      // On the controller, the state directory keeps other users out. The engine creates its folders open to all.
+      // The stack's directory is closed to other users, because the engine creates the folders that it mounts open to
+      // all. On the controller's host, the mode of the state directory does that.
       const result = await session.run({ command: ['chmod', '700', STACK] });
       if (result.exitCode !== 0) throw this.#createFault(describeExit(result));
       return session;

@@ -1,4 +1,5 @@
-// The helper container through which a node's files are read. It stays for a moment, so that a pass needs only one.
+// The helper container through which a node's files are read. It stays for a few seconds after each use, so that one
+// round of reconciling needs only one container.
 import { Fault } from '../../../core/fault.ts';
 import type {
   HelperCommand,

@@ -59,7 +59,10 @@ export class RemoteFolders implements Files {
     return written;
   }
 
-  /** No service writes to the copy, so git's version always wins. Anything else that is found there is saved first. */
+  /**
+   * Updates the controller's copy of the project folder. No service writes to that copy, so git's version of a file
+   * always wins. Any other content that is found there is saved first.
+   */
   async #updateLocalCopy({ directory, files, before, read, saveTo, signal }: MaterializeInput): Promise<void> {
     const records = new Map<string, string>();
     for (const [path, line] of Object.entries(before)) {
@@ -93,7 +96,8 @@ export class RemoteFolders implements Files {
   async edited(input: EditedInput): Promise<readonly string[]> {
     if (Object.keys(input.written).length === 0) return [];
     const suspected = await this.#findEdited(input, this.#node.snapshot.lstat);
-    // The snapshot may be older than the records, if another process has just deployed the stack.
+    // The cached file metadata may be older than the records if another process has just deployed the stack, so
+    // suspected edits are checked again with a fresh read.
     return suspected.length === 0 ? [] : this.#findEdited({ ...input, mounted: suspected }, this.#node.reader.lstat);
   }
 
@@ -172,7 +176,7 @@ export class RemoteFolders implements Files {
 
   async ensureOnNode(path: string): Promise<void> {
     if (await this.exists(path)) return;
-    // The engine creates the folder that a writer mounts.
+    // No action is needed: the engine creates the missing folder when it mounts it into the helper container.
     await this.#node.write(path, (writer) => writer.runOrThrow([{ folder: '', actions: [] }]));
   }
 

@@ -90,7 +90,10 @@ export class RemoteHostFiles implements HostPaths {
   }
 }
 
-/** An error of the engine stays as it is, so that the stack becomes Unknown. */
+/**
+ * Rethrows FILES_FAILED as HOST_FILE_UNREADABLE. An error of the engine stays as it is, so that the stack's status
+ * becomes Unknown.
+ */
 function throwUnreadable(error: unknown): never {
   if (!(error instanceof Fault) || error.code !== 'FILES_FAILED') throw error;
   throw new Fault('HOST_FILE_UNREADABLE', error.message, { data: error.data, cause: error });

@@ -1,5 +1,6 @@
-// Writes the files of a revision into a project folder on another host, by the same plan as on this one. Only changed
-// files are sent. All of them are staged on the node before the first is replaced, so a lost connection tears none.
+// Writes the files of a revision into a project folder on another host, by the same rules as on the controller's host.
+// Only changed files are sent. All of them are staged on the node before the first is replaced, so a lost connection
+// leaves no file half written.
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../../core/state/file-record.ts';
@@ -50,7 +51,10 @@ export class RemoteMaterialization {
   readonly #written: Record<string, string> = {};
   /** The records of the files changed so far, by path. A removed file has null. */
   readonly #changed = new Map<string, string | null>();
-  /** While this is set, only the stored intent covers what may have been written. */
+  /**
+   * Set while files are being replaced and the result has not been read back. A failure then reports no partial
+   * records, so that the stored ones, which mark these writes as started, stay in force.
+   */
   #isOutcomeUnknown = false;
 
   /** `defaultOwner` gets the new entries that no service's user needs. Without it, they belong to root. */
@@ -124,7 +128,10 @@ export class RemoteMaterialization {
     return { owner: users[0] ?? this.#defaultOwner, modeBits: isShared ? 0o222 : 0 };
   }
 
-  /** The engine creates the folder when the writer mounts it. */
+  /**
+   * Sets the mode and owner of a new project folder. The engine creates the folder itself, when it mounts it into the
+   * helper container.
+   */
   async #createRoot(): Promise<void> {
     const { owner, modeBits } = this.#getAccess('');
     const actions = [runProgram('chmod', (0o755 | modeBits).toString(8), '.'), owner ? changeOwner('.', owner) : []];
@@ -155,7 +162,10 @@ export class RemoteMaterialization {
     return possible;
   }
 
-  /** The engine would create a missing bind source for root only. Anything that exists there stays as it is. */
+  /**
+   * Creates the missing source folders of bind mounts, which the engine would create writable for root only. Anything
+   * that already exists at such a path stays as it is.
+   */
   async #createMountFolders(): Promise<void> {
     const mounts = (this.#input.writable ?? []).filter(({ createsFolder }) => createsFolder);
     const missing = await Promise.all(
@@ -212,7 +222,10 @@ export class RemoteMaterialization {
     return staged;
   }
 
-  /** An in-place write is staged too, which proves that the disk has space for it. */
+  /**
+   * Copies the uploaded files next to their destinations, under temporary names. A file that will be overwritten in
+   * place is copied too, which proves that the disk has space for it.
+   */
   async #stage(staged: readonly StagedWrite[]): Promise<void> {
     const steps = [...groupByFolder(staged, ({ file }) => file.path)].flatMap(([folder, group]) =>
       splitIntoChunks(group, FILES_PER_STEP).map((chunk, index): WriteStep => {
@@ -296,7 +309,8 @@ export class RemoteMaterialization {
         });
       },
     );
-    // A container may still use a mounted folder, and its owner and mode are the service's.
+    // The source folder of a writable bind mount stays even if it is empty. A container may still use it, and its owner
+    // and mode are the service's.
     const removeFolders = [...folders]
       .filter((folder) => !writable.some((mount) => mount.path === folder))
       .sort()
@@ -309,7 +323,7 @@ export class RemoteMaterialization {
 }
 
 function chooseMethod({ file, existing, modeOnly }: PlannedWrite, permissions: number): StagedWrite['method'] {
-  // A hard link may lead to a file that is not the stack's.
+  // A file with several hard links is never overwritten in place, because another of its names may not be the stack's.
   const keepsInode =
     (file.inPlace || modeOnly) && file.mode !== '120000' && existing?.isFile() && existing.nlink === 1n;
   if (!keepsInode || existing === null) return 'rename';

@@ -66,8 +66,8 @@ const MAX_AGE_MS = 5_000;
 const MAX_EXTRA_PATHS = 100_000;
 
 /**
- * The metadata of all tracked files of a node, read in one call, so that a pass costs the same for any number of
- * stacks.
+ * Caches the metadata of all tracked files of a node. It is read in one call, so that checking the node for drift costs
+ * the same for any number of stacks.
  */
 class MetadataSnapshot {
   readonly #lstat: Lstat;
@@ -103,7 +103,7 @@ class MetadataSnapshot {
 
   #read(path: string): Promise<NodeStats | null> {
     const stats = this.#lstat(path);
-    // No caller may ever ask for this entry.
+    // The read starts before anyone needs it, so its failure must not become an unhandled rejection.
     stats.catch(() => {});
     return stats;
   }

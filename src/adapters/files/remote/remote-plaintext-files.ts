@@ -21,7 +21,8 @@ export class RemotePlaintextFiles implements PlaintextFiles {
   }
 
   async protect(directory: string): Promise<void> {
-    // The controller's copy of a restored project folder holds the archive's sealed files too.
+    // The folder is protected on the controller too. After a restore, the controller's copy of the project folder also
+    // holds the files that the archive stored encrypted.
     await this.#local.protect(directory);
     await this.#node.write(directory, (writer) => writer.runOrThrow([{ folder: '', actions: [PROTECT] }]));
   }

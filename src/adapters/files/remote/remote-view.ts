@@ -1,4 +1,4 @@
-// A project folder on another host, as the rules for tracked files see it.
+// Inspects a project folder on another host, for the code that decides which tracked files to write, keep or report.
 import { join } from 'node:path';
 import type { FolderView, PathState } from '../folder-view.ts';
 import { listPathChain, type NodeReader } from './node-reader.ts';

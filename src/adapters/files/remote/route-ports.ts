@@ -1,4 +1,5 @@
-// Sends each call of a node's file ports to this host or to the node, depending on the path and on the probe.
+// Routes each file operation for a node either to this host's file system or to helper containers on the node. The
+// choice depends on the path, and on whether the node's engine shares this host's file system.
 
 import { resolve } from 'node:path';
 import type { OwnerBase } from '../../../core/archive/owner-shift.ts';
@@ -21,7 +22,7 @@ export type Access = 'read' | 'write';
 export interface RouteOptions {
   isShared(access: Access): Promise<boolean>;
   readOwnerBase(): Promise<OwnerBase | null>;
-  /** Set if this process is not root. */
+  /** Set if this process is not root, and so needs helper containers to reach the files of other users. */
   readonly helper: HelperAccess | null;
   readonly nodeOverlay: string | undefined;
 }

@@ -57,8 +57,8 @@ export function openUnprivilegedFiles(local: Files, node: RemoteNode, helper: He
     (await isAny(isUnreadable, directory, paths)) && (await helper.isAvailable()) ? remote : local;
 
   /**
-   * The helper is chosen before the first write, because a denial halfway through would leave half of the files
-   * changed.
+   * Whether the files must be written through a helper container, because another user owns or must own some of them.
+   * This is decided before the first write, because a denial halfway through would leave half of the files changed.
    */
   async function needsHelper(input: Parameters<Files['materialize']>[0]): Promise<boolean> {
     const { directory, writable = [] } = input;
@@ -83,7 +83,8 @@ export function openUnprivilegedFiles(local: Files, node: RemoteNode, helper: He
     try {
       return await work();
     } finally {
-      // The caller must learn what was written, even if the copies stay root's.
+      // A failure to change the owner is ignored. The caller must learn what was written, even if the saved copies stay
+      // root's.
       if ((await readChangeTime()) !== before) await node.write(saveTo, (writer) => writer.run(steps)).catch(() => {});
     }
   }

@@ -16,7 +16,10 @@ import {
 } from './node-writer.ts';
 import type { RemoteView } from './remote-view.ts';
 
-/** The old content of a file that is overwritten is kept in the node's memory. */
+/**
+ * The largest file whose old content is written back after a failed overwrite. That content is kept in the node's
+ * memory.
+ */
 const MAX_RESTORED_BYTES = 64n * 1024n * 1024n;
 
 export const createStagedName = (): string => `.wl-new-${randomBytes(12).toString('hex')}`;
@@ -31,7 +34,10 @@ export const REMOVE_STAGED: Action = runProgram(
   '-delete',
 );
 
-/** A file system may not allow the owner, as on the controller. */
+/**
+ * Changes the owner of a path. As on the controller's host, a failure is ignored, because a file system may not allow
+ * that owner.
+ */
 export const changeOwner = (path: string, { uid, gid }: NumericUser): Action =>
   ignoreFailure(runProgram('chown', '-h', gid === null ? `+${uid}` : `+${uid}:+${gid}`, path));
 
@@ -41,7 +47,7 @@ export const moveIfAbsent = (from: string, to: string): Action => [
   ...expectFailure(runProgram('test', '-e', from, '-o', '-L', from)),
 ];
 
-/** Keeps the inode, and never leaves the file empty in between. */
+/** Overwrites `target` with `source` in place. The file keeps its inode, and is never empty in between. */
 export const overwrite = (source: string, target: string, sizeBytes: number): Action => {
   const output = [`of=${target}`, 'oflag=nofollow,nonblock', 'status=none'];
   return [

@@ -1,4 +1,5 @@
-// The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
+// Reads and writes the operator's git clone, for the Clone port. It commits with git plumbing, so hooks, templates and
+// staged changes cannot alter a statement: a signed commit or tag that, for example, makes or approves a request.
 import { readFileSync, renameSync, rmSync } from 'node:fs';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -72,7 +73,10 @@ interface CloneLocation {
   readonly folder: string;
   readonly gitDir: string;
   readonly isShallow: boolean;
-  /** Set in a view that `at` returned. */
+  /**
+   * Set if this object came from `at`. HEAD then counts as detached at `commit`, and signed statements are also
+   * searched in the history of `others`.
+   */
   readonly view?: { readonly commit: string; readonly others: readonly string[] };
 }
 

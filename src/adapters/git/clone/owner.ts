@@ -6,9 +6,12 @@ import { cleanEnvironment, ProcessError, type Run, type RunInput } from '../../p
 import type { CheckoutOwner, CloneOptions } from './run-git.ts';
 
 const LOOKUP_MS = 20_000;
-/** A login session sets these variables. They locate its agents, and sudo removes them. */
+/** The variables with which programs find the agents of a login session, such as ssh-agent. sudo removes them. */
 const SESSION_VARIABLES = ['SSH_AUTH_SOCK', 'XDG_RUNTIME_DIR', 'DBUS_SESSION_BUS_ADDRESS'];
-/** An owner who is not the caller gets only these variables, because any other may hold a secret of root. */
+/**
+ * The variables that programs of the checkout's owner inherit if that owner is not the user who ran sudo. Any other
+ * variable may hold a secret of root.
+ */
 const HARMLESS_VARIABLE =
   /^(?:PATH|LANG|LC_\w+|TERM|TZ|SSL_CERT_\w+|(?:https?|all|no)_proxy|GIT_(?:SSL_CAINFO|CONFIG_NOSYSTEM)|WINDLASS_STATUS_KEY)$/i;
 /** How many parent processes are searched for sudo, since a launcher or a shell may stand between it and Windlass. */
@@ -47,7 +50,8 @@ export async function actAsOwner(options: CloneOptions): Promise<CloneOptions> {
   return {
     folder,
     owner,
-    // The owner can read a token from git's environment. One who has just used sudo could read its file as well.
+    // `findLogin` passes a token in git's environment, where the checkout's owner can read it. It is therefore kept
+    // only for an owner who has just used sudo, and so could read the token's file as well.
     ...(isCaller && findLogin && { findLogin }),
     run: runAsOwner as Run,
     env: { ...(isCaller ? await readCallerSession() : {}), ...inherited, HOME: home, USER: name, LOGNAME: name },

@@ -4,7 +4,10 @@ import type { CloneFile } from '../../../ports/clone.ts';
 import type { CloneGit } from './run-git.ts';
 
 export const MAX_FILE_BYTES = 1024 * 1024;
-/** Larger commits and tags are not treated as statements. */
+/**
+ * The size limit for a statement, which is a signed commit or tag about a request or policy. Larger objects are
+ * ignored.
+ */
 const MAX_STATEMENT_BYTES = 1024 * 1024;
 const MAX_OBJECTS_BYTES = 256 * 1024 * 1024;
 const REGULAR_FILE_MODE = /^100(?:644|755)$/;

@@ -1,4 +1,5 @@
-// The CloneRemote port: fetches into a private ref namespace and pushes statements, with the operator's credentials.
+// Talks to a remote of the operator's clone with the operator's credentials, for the CloneRemote port. It fetches into
+// a private ref namespace, and pushes the signed commits and tags about requests and policies.
 
 import { Fault } from '../../../core/fault.ts';
 import type { CloneRemote, PushInput, PushResult, RemoteRef } from '../../../ports/clone-remote.ts';
@@ -129,7 +130,10 @@ class GitRemote implements CloneRemote {
     });
   }
 
-  /** Tags are copied instead of fetched in place, because pruning would delete the ones that are not yet pushed. */
+  /**
+   * Copies the fetched `windlass/` tags to refs/tags. They are not fetched there directly, because `fetch --prune`
+   * would delete local tags that are not yet pushed.
+   */
   async #copyTags(tags: readonly RemoteRef[]): Promise<void> {
     const local = new Set((await this.#git.run(['for-each-ref', '--format=%(refname)', TAGS])).stdout.split('\n'));
     const commands = tags.flatMap(({ name, oid }) =>

@@ -88,7 +88,8 @@ async function findWantedKey(setting: Setting, system: CloneOptions, { principal
   for (const key of [...keys, ...inAgent.map((line) => `key::${line}`)]) {
     const fingerprint = await readSshFingerprint(key, system);
     const principal = fingerprint === null ? undefined : principals.get(fingerprint);
-    // A person who uses sudo in a colleague's checkout must not come to sign with a key that was merely found there.
+    // If the user who ran sudo is not the checkout's owner, only the key that `windlass setup` recorded may be used.
+    // That user must not come to sign with a colleague's key that was merely found there.
     if (principal === undefined || (system.owner?.isCaller === false && fingerprint !== recorded)) continue;
     const found = { key: LITERAL_KEY.test(key) ? key : locateKey(key, system), fingerprint, principal };
     if (inAgent.some((line) => parseFingerprint(line) === fingerprint)) return found;
@@ -99,7 +100,10 @@ async function findWantedKey(setting: Setting, system: CloneOptions, { principal
   return locked;
 }
 
-/** Git runs without a terminal here, so only an agent or a graphical prompt can unlock a key. */
+/**
+ * Returns a `problem` if git will not be able to sign with the SSH key. Git runs without a terminal here, so only an
+ * agent or a graphical prompt can unlock a key that has a passphrase.
+ */
 async function checkSshKey(
   key: string,
   setting: Setting,

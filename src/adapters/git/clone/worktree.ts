@@ -58,7 +58,8 @@ export async function snapshotWorktree(options: SnapshotOptions): Promise<string
   const tree = await runInMirror(['write-tree', '--missing-ok']);
   const identity = ['-c', 'user.name=Windlass', '-c', 'user.email=windlass@localhost'];
   const commit = await runInMirror([...identity, 'commit-tree', '-m', 'Uncommitted changes', tree]);
-  // Linked last, because git touches an object in an alternate when it is asked to write the same one.
+  // The checkout's objects become an alternate of the mirror only now. When git is asked to write an object that an
+  // alternate already has, it touches that object's file, which would change the checkout.
   await writeFile(alternates, `${join(repository.commonDir, 'objects')}\n`);
   return commit;
 }

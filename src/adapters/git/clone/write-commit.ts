@@ -15,7 +15,8 @@ export async function writeCommit(
   const tree = await writeTree(git, parent, files);
   const parents = parent === null ? [] : ['-p', parent];
   const { stdout } = await git.sign(
-    // Statements must not have an encoding header, which git adds for any other encoding.
+    // The signed commits that Windlass verifies must not have an encoding header, which git adds for any encoding but
+    // UTF-8.
     ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), ...parents, '-F', '-', tree],
     message,
     sign,

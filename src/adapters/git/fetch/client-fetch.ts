@@ -19,7 +19,10 @@ import type { Remote } from './remote.ts';
 
 const TAG_REFSPEC = `+refs/tags/windlass/*:${TAG_REFS}*`;
 const LOCK_TRIES = 6;
-/** Each skipped object restarts the fetch, so their number is limited. */
+/**
+ * The most malformed commits or tags that git's fsck is told to skip. The limit exists because each one restarts the
+ * fetch.
+ */
 const MAX_FSCK_SKIPS = 20;
 const FSCK_SKIP_FILE = 'passed-over';
 /** Every fetch adds a pack, and `git gc` runs when there are more than this. */

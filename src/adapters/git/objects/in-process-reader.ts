@@ -37,7 +37,10 @@ export class InProcessReader implements ObjectReader {
   readonly #lock = new Semaphore(1);
   #closed = false;
 
-  /** Without a fallback, packs have no budget. Only the limit of the in-process fetch bounds them. */
+  /**
+   * Without a `fallback` to the git client, packs have no memory budget. Only the download limit of the in-process
+   * fetch then bounds them.
+   */
   constructor(gitDir: string, fallback?: ReaderFallback) {
     this.#gitDir = gitDir;
     this.#fallback = fallback;
@@ -73,7 +76,10 @@ export class InProcessReader implements ObjectReader {
     await this.#client?.close();
   }
 
-  /** Runs lookups one at a time, because they share the budget. Returns null once the git client has taken over. */
+  /**
+   * Runs lookups one at a time, because they share the memory budget for packs. Returns null once the git client has
+   * taken over.
+   */
   #tryInProcess<Result>(lookup: () => Promise<Result>): Promise<Result | null> {
     return this.#lock.run(async () => {
       if (this.#client !== null) return null;

@@ -5,12 +5,18 @@ import { inflateSync } from 'node:zlib';
 const INDEX_HEADER_BYTES = 8 + 256 * 4;
 const OFFSET_DELTA = 6;
 const REF_DELTA = 7;
-/** Git creates no longer chains, so a longer one is a cycle. */
+/** Git creates no delta chains longer than this, so a longer one is a cycle. */
 const MAX_DELTA_DEPTH = 4_095;
-/** Charging each object a fixed cost limits their number, and so the time spent on indexes and on this check. */
+/**
+ * The fixed cost of each object in the memory budget. It limits the number of objects, and so the time spent on indexes
+ * and on this check.
+ */
 const BYTES_PER_OBJECT = 4_096;
 
-/** All methods throw when the budget is exceeded or the data is malformed. */
+/**
+ * Counts the memory that packs will take once they are expanded. All methods throw when that exceeds `maxBytes`, or
+ * when the data is malformed.
+ */
 export class PackBudget {
   #remainingBytes: number;
 

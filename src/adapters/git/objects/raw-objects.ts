@@ -39,9 +39,12 @@ export interface RawObjectReader {
 }
 
 const MAX_OBJECT_BYTES = 64 * 1024 * 1024;
-/** The budget is larger than a mirror's, because verification is short-lived and should rarely need git installed. */
+/**
+ * The memory budget for expanded packs, beyond which the git client reads them. It is larger than that of the
+ * controller's mirror, because verification is short-lived and should rarely need git installed.
+ */
 const MAX_PACK_BYTES = 256 * 1024 * 1024;
-/** An idle git process would keep the command from exiting. */
+/** How soon an idle `git cat-file` process is stopped. While it runs, it keeps the Windlass command from exiting. */
 const CLIENT_IDLE_MS = 200;
 const MAX_TEXT_BYTES = 1024 * 1024;
 const OID = /^[0-9a-f]{40}$/;

@@ -7,7 +7,10 @@ import { type SigningKey, verifyManifestSignature } from '../../archive/signing.
 export const DOCUMENT_FILE = 'status.json';
 export const SIGNATURE_FILE = 'status.sig';
 
-/** The same key signs archive manifests. This prefix keeps either signature from passing as the other. */
+/**
+ * Prefixes the bytes that are signed for the status document. The same key signs archive manifests, and the prefix
+ * keeps either signature from passing as the other.
+ */
 const withContext = (bytes: Uint8Array): Uint8Array => Buffer.concat([Buffer.from('windlass-status-v1\0'), bytes]);
 
 export const computeFingerprint = (publicKey: string): string =>

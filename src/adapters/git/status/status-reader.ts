@@ -1,5 +1,5 @@
-// Fetches the status document into the operator's clone, with their own remote and credentials.
-// Pins live in the clone's git configuration, which no push can change.
+// Fetches the controller's signed status document into the operator's clone, with their own remote and credentials. The
+// fingerprints of the trusted (pinned) signing keys live in the clone's git configuration, which no push can change.
 import { MAX_STATUS_BYTES } from '../../../core/published/document.ts';
 import type { FetchedStatus, StatusReader } from '../../../ports/status-ref.ts';
 import { ProcessError } from '../../process/run.ts';
@@ -71,7 +71,8 @@ export function createStatusReader({ folder, run, env }: CloneOptions): StatusRe
   return {
     async fetch(ref, wanted) {
       const remote = wanted ?? (await findRemote());
-      // A controller can watch this very repository by its path.
+      // Without a remote, the status ref is read from the clone itself, because a controller can follow this very
+      // repository by its path and publish there.
       if (remote === null)
         return (await git.find(['rev-parse', '--quiet', '--verify', ref])) === null
           ? { kind: 'no-remote', detail: 'this clone has no remote' }
@@ -94,7 +95,8 @@ export function createStatusReader({ folder, run, env }: CloneOptions): StatusRe
     async remember(ref, key, sequence, { pin }) {
       if (pin) await git.run(['config', '--local', '--replace-all', configKey(ref, 'key'), key]);
       const sameKey = `^${key.replaceAll('+', '[+]')} `;
-      // Another command may hold the lock on the configuration. The next reading stores a number that is no lower.
+      // A failure is ignored, because another command may hold the lock on git's configuration. The next reading of the
+      // status stores a sequence number that is no lower.
       await git.tryRun(['config', '--local', '--replace-all', configKey(ref, 'seen'), `${key} ${sequence}`, sameKey]);
     },
   };

@@ -15,7 +15,10 @@ import { computeFingerprint, DOCUMENT_FILE, SIGNATURE_FILE, signStatus } from '.
 
 const GIT_MS = 30_000;
 const MAX_ATTEMPTS = 3;
-/** Even a forced push fails if another one, from a command or the controller, moves the ref at the same moment. */
+/**
+ * Git's messages for a push that lost a race. Even a forced push fails if another one, from a command or the
+ * controller, moves the ref at the same moment.
+ */
 const LOST_RACE = /cannot lock ref|failed to update ref|incorrect old value|reference already exists/i;
 const MAX_OUTPUT_BYTES = 1024 * 1024;
 
@@ -80,7 +83,10 @@ export function createStatusWriter({
   };
 }
 
-/** A local push would run the owner's hooks with the controller's rights, and leave files that the owner cannot write. */
+/**
+ * Throws if a local repository belongs to another user. A push to it would run that user's hooks with the controller's
+ * rights, and leave files that the user cannot write.
+ */
 async function requireOwnRepository(path: string): Promise<void> {
   for (const folder of [path, join(path, '.git'), `${path}.git`]) {
     const owner = (await stat(folder).catch(() => null))?.uid;

@@ -27,7 +27,8 @@ export async function findOrigin(
     const { prefix: _prefix, ...access } = match.entry;
     return {
       address: parseAddress(match.url),
-      // The variable with the source's password does not apply here.
+      // The empty environment keeps WINDLASS_SOURCE_PASSWORD, which is meant for the fleet's own repository, from being
+      // used for a submodule.
       credentials: createCredentialReader(access, {}),
       network: { ...readNetworkEnvironment(), ...(access.caFile ? { GIT_SSL_CAINFO: access.caFile } : {}) },
       mayRedirectTo: (target) => findPrefix(prefixes, locateRepository(target))?.entry === match.entry,

@@ -17,7 +17,7 @@ import { TreeReader } from '../objects/tree-reader.ts';
 import { writeRef } from '../ref-files.ts';
 import type { Origin } from './origins.ts';
 
-/** Git's value for the whole history. */
+/** The value of `git fetch --depth` that means the whole history. */
 const UNLIMITED_DEPTH = 2 ** 31 - 1;
 const ALL_REFS = ['+refs/heads/*:refs/windlass/upstream/heads/*', '+refs/tags/*:refs/windlass/upstream/tags/*'];
 
@@ -69,7 +69,8 @@ export class PinnedMirror {
       try {
         await fetcher.fetch(commit, signal, { depth: 1 });
       } catch (error) {
-        // A server that speaks only git's first protocol, such as a plain sshd, sends only what a ref leads to.
+        // A server that speaks only git's first protocol, such as a plain sshd, refuses to send a commit by its ID. All
+        // its branches and tags are then fetched with their history, which should include the commit.
         if (!(error instanceof Fault) || !/unadvertised object/.test(String(error.data['said']))) throw error;
         await fetcher.fetch('HEAD', signal, { depth: UNLIMITED_DEPTH, refspecs: ALL_REFS });
         await fetcher.fetch(commit, signal);

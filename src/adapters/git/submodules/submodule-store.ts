@@ -23,8 +23,8 @@ interface Attempt {
   readonly ended: Promise<void>;
   readonly startedAtMs: number;
   /**
-   * The store's retry round in which the attempt failed. The fetch is tried again once `permitRetries` starts a new
-   * round.
+   * Set once the fetch has failed, to the store's `#round` at that moment. The fetch is tried again after
+   * `permitRetries` has increased that counter.
    */
   round?: number;
   /** Why the attempt failed. While it is still running, this is the failure of the previous attempt. */
@@ -58,7 +58,7 @@ export class SubmoduleStore {
     this.#round++;
   }
 
-  /** See `Source.submodule`. */
+  /** Lists the files of a submodule's commit, and fetches that commit first if needed. See `Source.submodule`. */
   async list(pin: SubmodulePin, waitMs?: number): Promise<Listing> {
     const known = await this.#find(pin);
     if (known) return known;
