@@ -134,7 +134,8 @@ export class App {
       restart: expose(ctx, restartServices),
       cancel: expose(ctx, cancelStackWork),
       scale: expose(ctx, scaleServices),
-      // These names become the input of another method.
+      // The stack names that these three methods return are not redacted, because they become the input of other
+      // methods.
       listIds: exposeUnredacted(ctx, listKnownStacks),
       resolveAddress: exposeUnredacted(ctx, resolveAddress),
       resolveRootAlias: exposeUnredacted(ctx, resolveRootAlias),

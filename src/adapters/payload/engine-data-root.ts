@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import type { ApiClient } from '../docker/api/client.ts';
 import { parseEngineAddress } from '../docker/api/endpoint.ts';
 
-/** A proxy keeps its socket when another engine takes over behind it. */
+/**
+ * A cached answer expires because the engine can change unnoticed: a proxy keeps its socket when another engine takes
+ * over behind it.
+ */
 const CACHE_MS = 10_000;
 
 interface EngineInfo {
@@ -40,7 +43,10 @@ async function confirmDataRoot({ ID, DockerRootDir }: EngineInfo): Promise<strin
   return id.trim() === ID ? DockerRootDir : null;
 }
 
-/** An engine or a forwarder that starts again listens on a new socket. */
+/**
+ * Identifies the socket file by its inode, which reveals a restart: an engine or a forwarder that starts again listens
+ * on a new socket.
+ */
 async function identifySocket({ host }: ApiClient): Promise<string | null> {
   const address = parseEngineAddress(host.url);
   const stats = address.kind === 'socket' ? await stat(address.path, { bigint: true }).catch(() => null) : null;

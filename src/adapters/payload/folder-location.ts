@@ -4,7 +4,10 @@ import { Fault } from '../../core/fault.ts';
 import type { DataHost, PathFacts } from './data-host.ts';
 import type { PayloadLocation } from './transports/transport.ts';
 
-/** A Fault comes from the node, and does not show that the path is missing. */
+/**
+ * Returns null if the path is missing or inaccessible. A Fault is rethrown, because it means that the node failed to
+ * answer, not that the path is missing.
+ */
 const tryInspect = (host: DataHost, path: string): Promise<PathFacts | null> =>
   host.inspect(path).catch((error: unknown) => (error instanceof Fault ? Promise.reject(error) : null));
 

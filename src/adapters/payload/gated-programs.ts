@@ -3,7 +3,10 @@ import type { EngineHost } from '../docker/api/endpoint.ts';
 import { withEngine } from '../docker/api/with-engine.ts';
 import type { ProgramInput, Programs, Run, RunInput } from '../process/run.ts';
 
-/** Otherwise a transfer over a silent link would end only at its stall timeout. */
+/**
+ * Ties each program to the connection to `host`. Otherwise a transfer over a connection that has gone silent would end
+ * only at its stall timeout.
+ */
 export function gatePrograms({ run, spawnStream }: Programs, host: EngineHost): Programs {
   const withGate = <T>(input: ProgramInput, work: (signal: AbortSignal) => Promise<T>): Promise<T> =>
     withEngine(host, input.signal ?? new AbortController().signal, work);

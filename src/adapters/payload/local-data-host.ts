@@ -1,4 +1,4 @@
-// The data host of an engine that shares this process's file system.
+// Inspects and changes the files of stacks directly, for an engine that shares this process's file system.
 import type { Stats } from 'node:fs';
 import {
   access,
@@ -25,7 +25,7 @@ import { type DataHost, findFileSystem, findMountPoint, type PathFacts, parseMou
 import { findEngineDataRoot } from './engine-data-root.ts';
 
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
-/** These mean that the paths are on different mounts, or that only root may rename them. */
+/** These errors of `rename` mean that the paths are on different mounts, or that only root may rename them. */
 const RENAME_REFUSALS = new Set(['EXDEV', 'EBUSY', 'EACCES', 'EPERM']);
 
 const getErrorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
@@ -96,7 +96,7 @@ export function openLocalDataHost(
   };
 }
 
-/** A system without /proc reports none. */
+/** Reads this process's table of mounts, which is empty on a system without /proc. */
 const readMountTable = (): Promise<string> =>
   readFile('/proc/self/mountinfo', 'utf8').catch((error: unknown) =>
     getErrorCode(error) === 'ENOENT' ? '' : Promise.reject(error),

@@ -1,7 +1,10 @@
 // Finds and copies the paths that a backup's `exclude` globs match, with `find` and `cp` on the host or in a container.
 import { Fault } from '../../core/fault.ts';
 
-/** Runs commands in the source folder, which throw if they fail. `target` is the other folder as they see it. */
+/**
+ * A source and a target folder. `run` runs a command in the source folder, and throws if it fails. `target` is the path
+ * under which that command sees the target folder.
+ */
 export interface FolderPair {
   readonly target: string;
   run(command: readonly [string, ...string[]]): Promise<string>;
@@ -14,19 +17,25 @@ export const splitGlob = (glob: string): readonly string[] =>
     .replace(/\/+$/, '')
     .split('/');
 
-/** At exactly this depth, no wildcard can match a slash, so `find` selects what tar leaves out. It follows no link. */
+/**
+ * Builds the `find` command for the paths that match a glob, which `names` holds split at its slashes. At exactly the
+ * glob's depth no wildcard can match a slash, so `find` selects what tar leaves out. It follows no link.
+ */
 function selectMatches(names: readonly string[], root = '.'): readonly [string, ...string[]] {
   const depth = String(names.length);
   const pattern = [root.replace(/[\\*?[\]]/g, '\\$&'), ...names].join('/');
   return ['find', root, '-mindepth', depth, '-maxdepth', depth, '-path', pattern];
 }
 
-/** Empty files and folders do not count. */
+/** Whether the glob matches any path in the source folder. Empty files and folders do not count. */
 export async function hasMatchingData({ run }: FolderPair, glob: string): Promise<boolean> {
   return (await run([...selectMatches(splitGlob(glob)), '!', '-empty', '-print', '-quit'])) !== '';
 }
 
-/** Replaces the target's files of the same names, and leaves the source as it is. It can be repeated. */
+/**
+ * Copies or hard-links the paths that match the globs from the source folder to the target, where they replace files of
+ * the same names. The source stays as it is, so the call can be repeated.
+ */
 export async function copyMatches(pair: FolderPair, globs: readonly string[], how: 'link' | 'copy'): Promise<void> {
   const { run, target } = pair;
   const options = ['-a', '--parents', '--remove-destination', ...(how === 'link' ? ['-l'] : [])];
@@ -37,7 +46,10 @@ export async function copyMatches(pair: FolderPair, globs: readonly string[], ho
   await run(['sync', '-f', target]);
 }
 
-/** `cp` follows a link above the paths that it is given, and a container may have pointed one anywhere on the host. */
+/**
+ * Throws if a parent folder of the matching paths is a symlink in the target. `cp` would follow that link, and a
+ * container may have pointed it anywhere on the host.
+ */
 async function rejectLinkedParents({ run, target }: FolderPair, names: readonly string[]): Promise<void> {
   for (let depth = 1; depth < names.length; depth++) {
     const list = async (root: string, type: string): Promise<readonly string[]> =>

@@ -1,5 +1,5 @@
-// Keeps a helper container with the node's root directory for a series of commands, because a switch runs dozens of
-// them while the services are down.
+// Keeps a helper container that mounts the node's root directory open for a series of commands. A restore runs dozens
+// of commands to swap the restored data into place, while the services are down.
 
 import type { HelperContainers, HelperResult, HelperSession } from '../docker/helper/helper-containers.ts';
 import { NODE_ROOT } from '../files/remote/read-session.ts';
@@ -9,7 +9,7 @@ const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 
 interface Slot {
   session: Promise<HelperSession>;
-  /** The signal of the running commands. */
+  /** The abort signal that all commands running in this helper container share. */
   signal: AbortSignal;
   running: number;
 }
@@ -17,7 +17,10 @@ interface Slot {
 export class NodeRootSession {
   readonly #helpers: Pick<HelperContainers, 'open'>;
   readonly #slots = new Set<Slot>();
-  /** After a lost connection, their last command may still be moving or deleting data on the node. */
+  /**
+   * The helper sessions in which a command was interrupted. After a lost connection, that command may still be moving
+   * or deleting data on the node.
+   */
   readonly #interrupted = new Set<HelperSession>();
   readonly #remembered = new Map<string, string | null>();
   #running = 0;
@@ -62,7 +65,10 @@ export class NodeRootSession {
     this.#slots.clear();
   }
 
-  /** A cancellation removes the container, so commands with different signals never run in one at the same time. */
+  /**
+   * Picks or opens a helper container for a command. Cancelling a command removes its container, so commands with
+   * different abort signals never run in the same container at the same time.
+   */
   #takeSlot(signal: AbortSignal): Slot {
     const slots = [...this.#slots];
     const slot = slots.find((slot) => slot.signal === signal) ?? slots.find(({ running }) => running === 0);

@@ -67,7 +67,7 @@ export interface PayloadsOptions {
   readonly programs: Programs;
   /** An image on the engine that contains GNU tar. The node's helper image is used for whatever this one cannot do. */
   readonly helperImage: string | null;
-  /** Absent means that the engine shares this process's file system. */
+  /** The node whose data is accessed. If it is absent, the engine shares this process's file system. */
   readonly node?: {
     readonly name: string;
     readonly helpers: HelperContainers;
@@ -104,7 +104,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const { node } = options;
   const isShared = async (): Promise<boolean> => (await node?.sharesFileSystem()) ?? true;
   const findOwnerBase = async () => (await node?.readLayout())?.ownerBase ?? null;
-  // If the node's image is the configured one, it is the same as `helperImage`, and so no fallback.
+  // Returns the built-in helper image as a fallback for `helperImage`. If the node has a configured image, that is
+  // `helperImage` itself, so there is no fallback.
   const ensureNodeImage = async (): Promise<string | null> =>
     node && !node.helpers.image.isConfigured ? node.helpers.image.ensure() : null;
   const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
@@ -124,7 +125,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
 
-  /** A scan in the container that restic already uses is much quicker than one in a new container. */
+  /**
+   * The helper container in which restic is backing up each source. Scanning the source in that container is much
+   * quicker than in a new one.
+   */
   const captureHelpers = new WeakMap<PayloadSource, Pick<ResticHelper, 'stream'>>();
   const rootSession = node && new NodeRootSession(node.helpers);
   const mayTouchVolumes = isRoot && transports.includes(transportsByKind['host-path']);
@@ -270,7 +274,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
 
   async function stage(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<StagedPayload | null> {
     const { signal } = stageOptions;
-    // The caller's own read reports data that is missing or inaccessible.
+    // Missing or inaccessible data is only left unstaged here. The caller then reads the source directly, which reports
+    // the error.
     const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
     const staged = folder && (await withFaults(stager.stage(folder, stageOptions), signal));
     if (!staged) return null;
@@ -291,7 +296,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     };
   }
 
-  /** Returns null if only the engine's archive API can read the source. */
+  /**
+   * Describes how to scan the source for a fingerprint, on this host or in a helper container. Returns null if neither
+   * is possible, as when only the engine's archive API can read the source.
+   */
   async function findScannedFolder(source: PayloadSource, scanOptions: FingerprintPayloadOptions) {
     const { signal, exclude = [], onStall, mayUseHelper, since } = scanOptions;
     const { location } = await locateSource(source, signal, onStall);

@@ -11,7 +11,7 @@ import { type DataHost, findFileSystem, findMountPoint, type PathFacts, parseMou
 import type { NodeRootSession } from './node-root-session.ts';
 import { isNoSpaceMessage } from './tar-command.ts';
 
-/** The kernel's limit. */
+/** The most symlinks that the Linux kernel follows while it resolves one path. */
 const MAX_LINKS = 40;
 const KINDS: Readonly<Record<string, PathFacts['kind']>> = { d: 'directory', f: 'file', l: 'link' };
 const MISSING = /: (?:No such file or directory|Not a directory)$/;
@@ -33,8 +33,9 @@ interface ResolvedPath {
 const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
 
 /**
- * Each command costs several round trips while the services are down. The host therefore remembers what it has read
- * until it changes something, and must not be used for longer than one step of an operation.
+ * Opens access to the node's files. Each command costs several round trips while the services are down, so the returned
+ * object caches what it has read until it changes something. It must not be used for longer than one step of an
+ * operation.
  */
 export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, signal: AbortSignal): DataHost {
   const knownEntries = new Map<string, Entry | null>();
@@ -52,7 +53,10 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     return run(...command);
   }
 
-  /** Returns the entries up to the first path that is missing or a link, behind which the helper sees its own root. */
+  /**
+   * Inspects a chain of paths, each inside the one before. It stops at the first path that is missing or a symlink,
+   * because the helper would resolve a link against its own root instead of the node's.
+   */
   async function inspectChain(paths: readonly string[]): Promise<readonly Entry[]> {
     const entries: Entry[] = [];
     for (const [index, path] of paths.entries()) {
@@ -113,7 +117,7 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     NODE_ROOT + (await resolve(path, followsOwnLink)).path;
 
   async function readMountTable(): Promise<string> {
-    // The second file proves that the first one arrived whole.
+    // /proc/self/comm prints "cat", which serves as an end marker and proves that the mount table arrived whole.
     const table = await run('cat', '/proc/self/mountinfo', '/proc/self/comm');
     if (!table.endsWith('\ncat\n')) throw createTruncationFault('cat');
     return table;
@@ -226,5 +230,8 @@ function createCommandFault(program: string, { exitCode, stderr }: HelperResult)
 const createTruncationFault = (program: string): Fault =>
   new Fault('ENGINE_UNREACHABLE', `lost a part of the output of \`${program}\` on the node`);
 
-/** Volumes can still be copied with `archives.helperImage`, or read through the Docker archive API. */
+/**
+ * A missing built-in helper image is not an error here, because volumes can still be copied with
+ * `archives.helperImage`, or read through the Docker archive API.
+ */
 const ignoreMissingImage = ignoreCodes('HELPER_IMAGE_UNAVAILABLE');

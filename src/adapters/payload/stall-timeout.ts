@@ -4,7 +4,10 @@ import { Fault } from '../../core/fault.ts';
 
 /** This is long enough for tar to sort a directory with millions of entries, or to set attributes after extraction. */
 export const STALL_TIMEOUT_MS = 15 * 60_000;
-/** A process that is blocked on such a file system cannot be killed, so the wait for its exit is limited. */
+/**
+ * A process that is blocked on an unreachable network file system cannot be killed, so the wait for its exit is
+ * limited.
+ */
 const EXIT_TIMEOUT_MS = 10_000;
 
 /** A warning comes well before the timeout, so that the operator can still intervene. */
@@ -22,7 +25,8 @@ export async function withStallTimeout<T>(
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const warnAfterMs = Math.min(WARN_AFTER_MS, stallMs / 2);
-  // This runs for every chunk of a transfer, so everything but the first timer waits until that fires.
+  // This function runs for every chunk of a transfer, so it sets only the timer for the warning. The messages and the
+  // timer for the timeout are created when that one fires.
   const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(() => {
       const leftMs = stallMs - warnAfterMs;

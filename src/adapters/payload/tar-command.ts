@@ -92,7 +92,10 @@ export interface WriteTarOptions {
   readonly stallMs: number;
 }
 
-/** The pipe holds less than one chunk. Without a queue, tar and the source would wait for each other in turn. */
+/**
+ * How much data may wait for tar's input. The pipe holds less than one chunk, so without a queue tar and the source
+ * would wait for each other in turn.
+ */
 const MAX_QUEUED_BYTES = 1024 * 1024;
 
 /** Pipes an uncompressed tar into `child`. An error from the source takes precedence over the child's. */

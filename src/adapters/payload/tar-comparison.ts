@@ -9,8 +9,9 @@ const KEY = generateKeySync('aes', { length: 128 });
 const NONCE = Buffer.alloc(12);
 
 /**
- * GMAC, which is about ten times as fast as SHA-256. Nobody can construct two inputs with the same result, as long as
- * the key and the results stay secret. So they must never be stored, logged or put into an error.
+ * Creates a checksum with GMAC, which is about ten times as fast as SHA-256. Nobody can construct two inputs with the
+ * same checksum, as long as the key and the checksums stay secret. So they must never be stored, logged or put into an
+ * error.
  */
 function createChecksum(): ContentHash {
   const gmac = createCipheriv('aes-128-gcm', KEY, NONCE);
@@ -23,7 +24,7 @@ function createChecksum(): ContentHash {
   };
 }
 
-/** It can be compared only within this process. */
+/** Summarises the contents of a tar. Its checksums use a random key, so it can be compared only within this process. */
 export interface TarFingerprint {
   readonly summary: TarSummary;
   readonly sizeBytes: number;

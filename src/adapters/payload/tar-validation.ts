@@ -51,7 +51,10 @@ export class TarMeter {
   }
 }
 
-/** A symlink may point anywhere, because extraction never follows one. */
+/**
+ * Returns a check that throws PAYLOAD_HOSTILE for an unsafe tar entry. A symlink may point anywhere, because extraction
+ * never follows one.
+ */
 export function createEntryValidator(): (entry: TarEntry) => void {
   const check = new EntryValidator(ENTRY_LIMITS);
   return (entry) => {

@@ -37,7 +37,10 @@ export interface TargetAccess {
 
 type OpenBlob = () => AsyncIterable<Uint8Array>;
 
-/** Ends an attempt whose helper container lacks the capability that the payload turns out to need. */
+/**
+ * Thrown when a payload turns out to have `trusted.*` attributes, which only a helper container with SYS_ADMIN can set.
+ * The extraction then starts again.
+ */
 class TrustedAttributeFound extends Error {}
 
 export async function writePayload(
@@ -50,7 +53,7 @@ export async function writePayload(
     return await attemptWrite(access, open, target, options, false);
   } catch (error) {
     if (!(error instanceof TrustedAttributeFound)) throw error;
-    // Only a blob that has been verified as a whole gets a container with that capability.
+    // The second attempt verifies the whole blob first, because only verified data may get a container with SYS_ADMIN.
     return await attemptWrite(access, open, target, options, true);
   }
 }
@@ -141,8 +144,8 @@ function rejectTrustedAttributes({ attributes }: TarEntry): void {
 }
 
 /**
- * Passes the validated tar, or its selected part, to `consume`, and returns the fingerprint of that. Throws unless the
- * whole blob matches the manifest.
+ * Passes the blob's validated tar, or the part that a partial restore selects, to `consume`, and returns the
+ * fingerprint of what it passed. Throws unless the whole blob matches the manifest.
  */
 async function readBlob(
   open: OpenBlob,
@@ -177,7 +180,8 @@ async function readBlob(
   const selected = part && new TarFingerprinter();
   const tar = part && selected ? selected.through(filterTar(check(), createPartFilter(part))) : check();
   try {
-    // tar may exit at the end marker. The consumer therefore cannot close the stream, whose rest is checked too.
+    // tar may exit at the end marker, but the rest of the stream must be checked too. So `consume` gets an iterator
+    // that it cannot close, and the loop below reads the rest.
     await consume({ [Symbol.asyncIterator]: () => ({ next: () => tar.next() }) });
     for await (const _ of tar);
   } finally {
@@ -219,7 +223,7 @@ async function flushAndVerify(
   const reading = fingerprintTar(transport.read(location, { ...READ_ALL, signal }), (bytes) =>
     onProgress?.('verifying', Math.min(bytes, written.sizeBytes)),
   );
-  // Neither may still be running when a failure removes the target.
+  // The flush and the read must both have ended before an error is thrown, because the error removes the target.
   await Promise.allSettled([flushing, reading]);
   await flushing;
   const restored = await reading;

@@ -13,7 +13,10 @@ export class Redactor {
   readonly #values = new Set<string>();
   /** The encoded forms of all secrets, indexed by their first four characters, longest first. */
   readonly #byStart = new Map<string, string[]>();
-  /** Marks the hashes of those prefixes, so the scan can skip most positions without allocating a string. */
+  /**
+   * Marks the hash of each four-character prefix in `#byStart`, so that `redact` can skip most positions without
+   * allocating a string.
+   */
   readonly #mayStart = new Uint8Array(TABLE_SIZE);
   #longest = 0;
 
@@ -34,7 +37,10 @@ export class Redactor {
     }
   }
 
-  /** The length of the longest form. Text that is split into chunks needs this much overlap to be redacted safely. */
+  /**
+   * The length of the longest encoded form of any secret. Text that is split into chunks needs this much overlap to be
+   * redacted safely.
+   */
   get longest(): number {
     return this.#longest;
   }

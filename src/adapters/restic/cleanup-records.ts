@@ -1,6 +1,6 @@
-// Records, in one small file each, the restic repository's ID, the runs that this controller started and the snapshots
-// of removed archives. Only recorded snapshots are ever deleted, because a missing manifest does not prove that a
-// snapshot is unused. Losing a record only wastes space.
+// Records, in one small file each, the restic repository's ID, the restic runs (backups and prunes) that this
+// controller started, and the snapshots of removed archives. Only recorded snapshots are ever deleted, because a
+// missing manifest does not prove that a snapshot is unused. Losing a record only wastes space.
 import { randomBytes } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';

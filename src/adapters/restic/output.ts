@@ -8,7 +8,10 @@ export const EXIT_NO_REPOSITORY = 10;
 export const EXIT_LOCKED = 11;
 export const EXIT_WRONG_PASSWORD = 12;
 export const NO_SPACE_PATTERN = /no space left on device|disk quota exceeded/i;
-/** Matches restic's messages for a backend that it could not reach, or lost. They may end like those for damage. */
+/**
+ * Matches restic's messages for a backend that it could not reach, or lost. Such a message may also match
+ * DAMAGED_PATTERN.
+ */
 export const OUTAGE_PATTERN =
   /unable to open (?:repository|config file)|unable to start the sftp session|ssh command exited|connection (?:refused|reset|lost|timed out|closed)|no route to host|network is unreachable|no such host|i\/o timeout|broken pipe/i;
 /** Matches restic's messages for corrupted or lost data. */

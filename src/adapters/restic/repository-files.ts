@@ -14,7 +14,7 @@ import { nullIfMissing } from '../files/errno.ts';
 export const MAX_FILE_BYTES = 256 * 1024 * 1024;
 /** Holds a folder store's files until they are complete. */
 export const TEMP_FOLDER = 'tmp/';
-/** Allows for a whole pack on a slow link. */
+/** The retry settings for reads from a server. The deadline is long enough to download a whole pack on a slow link. */
 const READ_RETRY = { ...DEFAULT_REMOTE_RETRY, deadlineMs: 10 * 60_000 };
 
 export type { RepositoryFiles };

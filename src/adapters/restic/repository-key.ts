@@ -48,7 +48,7 @@ export class RepositoryKey {
     this.#master = master;
   }
 
-  /** Returns the file of a snapshot or lock, whose name is the SHA-256 of the result. */
+  /** Encrypts a snapshot or lock as restic stores it. The file must be named after the SHA-256 of the result. */
   seal(value: UnknownMap): Buffer {
     return encrypt(this.#master, Buffer.from(JSON.stringify(value)));
   }

@@ -141,7 +141,8 @@ export class ResticRepository implements BlobRepository {
     if ((await this.#records.listUnfinishedRuns()).length + (await this.#records.listUnneeded()).length === 0) return 0;
     const { lock } = await this.#lockRepository(new AbortController().signal, 'exclusive');
     try {
-      // These runs were abandoned: an active writer holds the lock until its manifest is stored.
+      // The runs that are still recorded as unfinished were abandoned, because an active writer holds the lock until
+      // its manifest is stored.
       const abandonedRuns = await this.#records.listUnfinishedRuns();
       const unneeded = new Set(await this.#records.listUnneeded());
       const needed = await listReferenced();
@@ -212,8 +213,8 @@ export class ResticRepository implements BlobRepository {
   }
 
   /**
-   * Returns the repository's ID. It runs `restic init` only on first use, so that an unmounted disk does not get a
-   * second repository.
+   * Returns the repository's ID. It runs `restic init` only on first use, so that no second repository is created in
+   * the empty mount point of an unmounted disk.
    */
   async #ensureRepository(signal: AbortSignal): Promise<string> {
     const { repository } = this.#options;

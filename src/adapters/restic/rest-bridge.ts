@@ -1,6 +1,6 @@
-// Serves a store's restic repository to restic, as its REST backend, for the length of one operation: on loopback to
-// a restic on this host, or to one in a helper container, over its streams or a socket. restic thereby uses the store's
-// own credentials, host keys, proxy, retries and encryption, and never sees them.
+// Serves a store's restic repository to restic, as its REST backend, for the length of one operation. A restic on this
+// host connects over loopback, and one in a helper container over the container's streams or a Unix socket. restic
+// thereby uses the store's own credentials, host keys, proxy, retries and encryption, and never sees them.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Server } from 'node:http';
@@ -17,7 +17,10 @@ const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?
 const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
 /** The HTTP/2 window, which is large so that an upload can fill a link with a long round trip. */
 const WINDOW_BYTES = 16 * 1024 * 1024;
-/** Each stream may hold a file in memory. restic opens one for each connection, and one for its lock. */
+/**
+ * The limit on concurrent HTTP/2 streams, each of which may hold a file in memory. restic opens one for each
+ * connection, and one for its lock.
+ */
 const MAX_STREAMS = 6;
 /** Large enough for nearly every pack. The part of a buffer that is never written to costs no memory. */
 const PACK_BUFFER_BYTES = 32 * 1024 * 1024;
@@ -178,7 +181,8 @@ export class RestBridge {
     if (length !== null && (length < 1 || length > MAX_FILE_BYTES)) return { status: 416 };
     const body = await this.#files.read(path, fromByte, length ?? MAX_FILE_BYTES).catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'ARCHIVE_DAMAGED')) throw error;
-      // Zeros fail restic's own check, after which it can still salvage the other parts of a pack.
+      // The store has found the file damaged, so restic gets zeros. They fail restic's own check, after which it can
+      // still salvage the other parts of a pack.
       this.hasFoundDamage = true;
       return Buffer.alloc(length ?? 1);
     });
@@ -187,7 +191,7 @@ export class RestBridge {
       body === null ||
       (length !== null && body.length < length) ||
       (isWholeFile && id !== undefined && sha256Hex(body) !== id);
-    // A lock may be released at any time.
+    // A missing lock file is not damage, because its owner may release it at any time.
     if (isDamaged && !path.startsWith('locks/')) this.hasFoundDamage = true;
     return body === null ? { status: 404 } : { status: isWholeFile ? 200 : 206, body };
   }
@@ -214,7 +218,10 @@ const listHeaders = ({ headers, body = '' }: Reply): OutgoingHttpHeaders => ({
   ...headers,
 });
 
-/** Returns false unless the body has exactly the buffer's length. An iterator would copy the body once more. */
+/**
+ * Reads the request's body into `buffer`, and returns false unless it has exactly that length. It listens for events,
+ * because an iterator would copy the body once more.
+ */
 async function readBody(request: Request, buffer: Buffer): Promise<boolean> {
   let filled = 0;
   const onData = (chunk: Buffer): void => {

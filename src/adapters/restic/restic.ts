@@ -27,7 +27,10 @@ const STALL_TIMEOUT_MS = 300_000;
 const STDERR_POLL_MS = 500;
 /** Pruning can take hours, because it reads and rewrites stored data. */
 const PRUNE_TIMEOUT_MS = 6 * 3600_000;
-/** A first copy sends the whole payload, perhaps over a slow uplink. restic itself gives up on a stuck request. */
+/**
+ * The time limit for `restic copy` and `restic check`. A first copy sends the whole payload, perhaps over a slow
+ * uplink. restic itself gives up on a stuck request.
+ */
 const COPY_TIMEOUT_MS = 7 * 86_400_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
@@ -129,7 +132,10 @@ export class Restic {
     return Buffer.from(JSON.stringify(this.#parseResult(result, 'cannot open the restic repository')));
   }
 
-  /** The new repository cuts files at the same points as `model`. */
+  /**
+   * Creates the repository. With `model`, it splits files into the same chunks as that repository, so that copied
+   * snapshots and new backups share their data.
+   */
   async init(signal: AbortSignal, model?: ResticSource): Promise<void> {
     const { flags = [], environment = {} } = model ? describeSource(model) : {};
     const args = ['init', ...(model ? ['--copy-chunker-params', '--no-lock'] : []), ...flags];
@@ -284,7 +290,8 @@ export class Restic {
       const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
       hasExited = true;
       if (signal?.aborted) throw resticCancelledFault(signal);
-      // A backend that vanished during the read gives the same messages as lost data, so it must still answer.
+      // A backend that vanishes during the read gives the same messages as lost data. So the repository must still open
+      // before the error can count as damage.
       if (exitCode !== 0)
         this.#assertSuccess(
           await this.#run(['cat', 'config', '--no-lock'], signal),

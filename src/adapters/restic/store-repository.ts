@@ -1,6 +1,7 @@
 // The restic repository inside a replica, which `restic copy` fills. It has no password: the store protects it as it
-// does its other objects, so whoever can read the replica can restore from it. A copy gets a new ID, and is found by the
-// original one in the manifest. As in the main repository, only snapshots with a cleanup record are ever removed.
+// does its other objects, so whoever can read the replica can restore from it. A copied snapshot gets a new ID, and is
+// found by its original ID, which the manifest records. As in the main repository, only snapshots with a cleanup record
+// are ever removed.
 import { join } from 'node:path';
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
@@ -32,7 +33,7 @@ export class StoreRepository implements SnapshotReader {
     this.#records = new CleanupRecords(options.directory);
   }
 
-  /** Does not need restic, which most stores never do. */
+  /** Whether the store has a restic repository. The check does not run restic, because most stores never need it. */
   async exists(): Promise<boolean> {
     return (await this.#options.files.getSize('config')) !== null;
   }
@@ -59,7 +60,10 @@ export class StoreRepository implements SnapshotReader {
     }
   }
 
-  /** The source must have the snapshots. With `repair`, each copy is read back, and a damaged repository is repaired. */
+  /**
+   * Copies the wanted snapshots from `source`, which must have them. With `repair`, each copied snapshot is read back,
+   * and a damaged repository is repaired.
+   */
   async copyFrom(
     source: CopySource,
     wanted: readonly SnapshotBlob[],
@@ -71,7 +75,8 @@ export class StoreRepository implements SnapshotReader {
       lock.release();
     };
     try {
-      // If no manifest follows, the next garbage collection removes these.
+      // The snapshots count as unneeded until a manifest names them, so the next garbage collection cleans up after a
+      // copy that fails.
       for (const { location } of wanted) await this.#records.markUnneeded(location.snapshot);
       const { stored, sizeBytes } = repair
         ? await this.#copyAndRepair(source, wanted, signal)
@@ -114,19 +119,23 @@ export class StoreRepository implements SnapshotReader {
     }
   }
 
-  /** Leaves out what is still damaged afterwards, so that the caller stores those payloads whole. */
+  /**
+   * Copies the snapshots, reads them back and replaces the damaged ones. The result leaves out those that are still
+   * damaged, so that the caller stores their payloads whole, without restic.
+   */
   async #copyAndRepair(source: CopySource, wanted: readonly SnapshotBlob[], signal: AbortSignal): Promise<CopyResult> {
     const attempt = (work: (session: StoreSession) => Promise<CopyResult>): Promise<CopyResult | null> =>
       StoreSession.use(this.#options, signal, work).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     const first = await attempt((session) => copySnapshots(session, source, wanted));
     const intact = await selectIntact(this, first?.stored ?? [], signal);
     const unreadable = (first?.stored ?? wanted).filter((payload) => !intact.includes(payload));
-    // A damaged copy is given up only for an intact one, because some of it may be readable.
+    // A damaged snapshot is replaced only if the source's is intact, because part of the damaged one may still be
+    // readable.
     const damaged = await selectIntact(source, unreadable, signal);
     if (damaged.length === 0 || !(await this.exists())) return { stored: intact, sizeBytes: first?.sizeBytes ?? 0 };
     const second = await attempt(async (session) => {
       await repairRepository(session, join(this.#options.directory, 'damaged-packs'));
-      // restic does not copy a snapshot twice.
+      // The damaged snapshots are forgotten first, because restic skips a snapshot that it has copied before.
       await forgetSnapshots(session, (copy) => damaged.some(({ location }) => isCopyOf(copy, location)));
       return await copySnapshots(session, source, damaged);
     });
@@ -175,7 +184,8 @@ async function copySnapshots(
   try {
     await session.runLocking(() => session.restic.copyFrom(source, ids, session.signal));
   } catch (error) {
-    // If the damage is the source's, the main store may have been repaired with a whole payload, which is sent instead.
+    // Damage in the source repository is ignored. The main store may have been repaired with the whole payload as a
+    // plain file, which is then sent in place of the snapshot.
     if (session.hasFoundDamage) throw error;
     ignoreCodes('ARCHIVE_DAMAGED')(error);
   }
@@ -192,7 +202,7 @@ async function ensureRepository({ files, restic, signal }: StoreSession): Promis
   await restic.init(signal);
 }
 
-/** Returns how many it removed. */
+/** Removes the snapshots for which `isObsolete` is true, and returns how many there were. */
 async function forgetSnapshots(
   session: StoreSession,
   isObsolete: (snapshot: ResticSnapshot) => boolean,

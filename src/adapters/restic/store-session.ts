@@ -8,13 +8,16 @@ export type SessionOptions = Pick<ResticOptions, 'programs' | 'program' | 'cache
   readonly files: RepositoryFiles;
 };
 
-/** Each command waits for the store, which has its own deadlines and retries. */
+/**
+ * The time limit of a restic command is long, because the command waits for the store, which has its own deadlines and
+ * retries.
+ */
 const CALL_TIMEOUT_MS = 30 * 60_000;
 
 export class StoreSession {
   readonly files: RepositoryFiles;
   readonly restic: Restic;
-  /** Sees what the store really has. */
+  /** Runs restic without its local cache, so that it reads what the store really has. */
   readonly uncached: Restic;
   /** Every command must get this signal, which also aborts when the store fails. */
   readonly signal: AbortSignal;

@@ -17,7 +17,8 @@ export function sopsFiles(input: SopsKeysInput): SopsFiles {
       for (const [pointer, value] of values) {
         if (value === null || value.length > MAX_REDACTED_BYTES || !isUtf8(value)) continue;
         const text = value.toString().trim();
-        // sops encrypts `true` and `postgres` too. Redacting such words everywhere would make all output unreadable.
+        // Only values that look like secrets are registered for redaction. sops encrypts `true` and `postgres` too, and
+        // redacting such words everywhere would make all output unreadable.
         const looksRandom = text.length >= 12 && /\d/.test(text) && /[a-z]/i.test(text) && !text.startsWith('/');
         if (value !== content && !looksRandom && !isSecretValue(pointer, text)) continue;
         input.redactor.add(text);

@@ -22,7 +22,10 @@ export interface SopsValue extends Span {
 }
 
 export interface SopsComment extends Span {
-  /** A comment is authenticated with the path of its container, which is a prefix of one of these. */
+  /**
+   * The paths of the keys next to the comment. sops authenticates a comment with the path of the map or list that
+   * contains it, which is a prefix of one of these paths.
+   */
   readonly neighbours: readonly (readonly string[])[];
   readonly stored: string;
   quote(plaintext: string): string;

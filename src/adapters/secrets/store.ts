@@ -1,5 +1,5 @@
-// Resolves references such as `op://…` with the command that windlass.yaml gives for their scheme. Values are kept
-// encrypted, so that a store's outage or rate limit stops no healing.
+// Resolves references such as `op://…` with the command that windlass.yaml gives for their scheme. The values are
+// cached in encrypted form, so that stacks can still be healed during a secret store's outage or rate limit.
 import { isUtf8 } from 'node:buffer';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { parseJsonMap } from '../../core/json.ts';
@@ -13,11 +13,14 @@ import { run } from '../process/run.ts';
 const TIMEOUT_MS = 30_000;
 const MAX_VALUE_BYTES = 64 * 1024;
 const MAX_PATH_LENGTH = 1_000;
-/** A reference that keeps failing costs about 50 calls a day. 1Password allows a personal account 1,000. */
+/**
+ * The delays between attempts to resolve a failing reference. With them, one that keeps failing costs about 50 calls a
+ * day, and 1Password allows a personal account 1,000.
+ */
 const RETRY_DELAYS = { firstMs: 5_000, capMs: 30 * 60_000 };
 
 export interface SecretStoresInput {
-  /** By scheme. */
+  /** The configured secret stores, by the scheme of their references, such as `op`. */
   readonly stores: Readonly<Record<string, SecretStore>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly envelope: Envelope;

@@ -85,7 +85,8 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
     },
     write(durability, work) {
       return withSqliteFaults(path, () => {
-        // The setting takes effect at COMMIT, but SQLite does not allow changing it inside a transaction.
+        // `PRAGMA synchronous` takes effect at COMMIT, but is set here because SQLite does not allow changing it inside
+        // a transaction.
         if ((durability === 'disk') !== durable) {
           durable = durability === 'disk';
           sqlite.exec(durable ? 'PRAGMA synchronous=FULL' : 'PRAGMA synchronous=NORMAL');

@@ -6,13 +6,16 @@ import { DOCUMENT_TABLES } from './schema.ts';
 import { createTooNewFault } from './sqlite-fault.ts';
 
 const MAX_RUNS = 10_000;
-/** Each change of a document gives it a higher ID. */
+/** The tables that `markStore` watches for changes. Each change of a document gives its row a higher ID. */
 const MARKED_TABLES = ['applied', 'attempts', 'written', 'holds'];
 
-/** By table, the rest of its query. */
+/** Maps each table to dump to the SQL that follows `SELECT * FROM table`, such as a WHERE clause. */
 type Selections = Readonly<Record<string, string>>;
 
-/** Compares with a JSON list of keys, and of prefixes that end in a slash. */
+/**
+ * An SQL condition that is true if a row's `key` is not in the JSON list passed as the parameter. The list holds whole
+ * keys, and prefixes that end in a slash.
+ */
 const IS_UNLISTED = `(CASE instr(key, '/') WHEN 0 THEN key ELSE substr(key, 1, instr(key, '/')) END)
   NOT IN (SELECT value FROM json_each(?))`;
 
@@ -48,7 +51,10 @@ export const dumpStore = (database: Database, omitted: readonly string[]): Datab
 
 export const dumpVault = (database: Database): DatabaseDump => dump(database, { secrets: '', seal: '' }, '');
 
-/** Reads only indexes. A value that is written again gets another row ID. */
+/**
+ * Returns a hash that changes when the stored state does, apart from the values with `ignored` keys. It needs to read
+ * only indexes, because a value that is written again gets another row ID.
+ */
 export function markStore(database: Database, ignored: readonly string[]): string {
   const values = database
     .prepare(`SELECT group_concat(key || rowid ORDER BY key) AS rows FROM named_values WHERE ${IS_UNLISTED}`)

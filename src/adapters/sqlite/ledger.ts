@@ -15,8 +15,9 @@ export interface LedgerInput {
 export const LEDGER_FILE = 'ledger.db';
 
 /**
- * How long a first-seen time is kept after its statement expires, which allows for a clock that is set back. Without
- * the record, the statement would count as new and its delays would restart.
+ * How long the ledger remembers when it first saw a signed statement, such as an approval, after that statement
+ * expires. This allows for a clock that is set back: without the record, the statement would count as new and its
+ * delays would restart.
  */
 const FIRST_SEEN_RETENTION_MS = 90 * 24 * 3_600_000;
 
@@ -81,7 +82,10 @@ const LEDGER_SCHEMA: readonly Migration[] = [
   },
 ];
 
-/** A request can reach these states only after it was claimed. */
+/**
+ * A request can reach these states only after the controller has claimed it, that is, recorded in the ledger that it is
+ * going to run it.
+ */
 const CLAIMED_STATES: ReadonlySet<RequestState> = new Set([
   'claimed',
   'executing',

@@ -29,7 +29,10 @@ const DEFAULT_PAGE = 200;
 /** How many scheduled runs of a job are kept, of each outcome. */
 const SCHEDULED_RUNS = 5;
 
-/** Each series is trimmed by itself, so that a frequent job pushes out neither deploys nor what people ran. */
+/**
+ * Assigns a run to a series in the run history, such as a stack's deploys or one scheduled job's failures. Each series
+ * is trimmed separately, so that a frequent job pushes out neither deploys nor the commands that people ran.
+ */
 function toSeries({ stack, operation, job, trigger, outcome }: RunRecord): { key: string; limit?: number } {
   if (operation !== 'job' && operation !== 'exec') return { key: stack };
   return trigger === 'schedule' ? { key: `${stack}/${job}/${outcome}`, limit: SCHEDULED_RUNS } : { key: `${stack}/` };
@@ -94,7 +97,8 @@ export function openStore(input: StoreInput): StateStore {
     outcome: database.prepare(
       "SELECT body FROM runs WHERE outcome = ? AND instr(stack, '/') = 0 ORDER BY seq DESC LIMIT ?",
     ),
-    // The plus keeps SQLite off the index of outcomes, where it would read the running runs of the whole fleet.
+    // The `+` stops SQLite from using the index on `outcome`, through which it would read the running runs of the whole
+    // fleet.
     both: database.prepare('SELECT body FROM runs WHERE stack = ? AND +outcome = ? ORDER BY seq DESC LIMIT ?'),
   };
   /** The seq of the nth newest run of a stack. */
@@ -140,11 +144,12 @@ export function openStore(input: StoreInput): StateStore {
     trimStrayJournal.run(limits.orphanedEntries);
   };
 
-  // Every mutation checks the leases first, and a deploy of a large fleet holds thousands of them.
+  // The leases are cached, because every change to a stack checks them first, and a deploy of a large fleet holds
+  // thousands of them.
   let cachedLeases: { readonly changes: number; readonly leases: Map<string, Lease> } | null = null;
   const writeLease = <T>(name: string, write: () => T, durability: Durability = 'disk'): T => {
     const cached = cachedLeases;
-    // If the write fails, all leases are read again.
+    // The cache is dropped during the write, so that all leases are read again if the write fails.
     cachedLeases = null;
     const [result, row] = database.write(durability, () => [write(), selectLease.get(name)] as const);
     if (row === undefined) cached?.leases.delete(name);

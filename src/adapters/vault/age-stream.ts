@@ -41,7 +41,8 @@ export async function createAgeEncryptor(recipient: string): Promise<AgeEncrypto
   const encrypter = new age.Encrypter();
   let fileKey: Uint8Array = new Uint8Array();
   encrypter.addRecipient(recipient);
-  // The library reveals the file key only to recipients. This one adds nothing to the header.
+  // The age library reveals the file key only to recipients, so a dummy recipient captures it. The dummy adds nothing
+  // to the header.
   encrypter.addRecipient({
     wrapFileKey(key) {
       fileKey = key;

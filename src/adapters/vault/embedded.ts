@@ -72,7 +72,7 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
     return queries;
   };
 
-  /** A failure is not cached, so the operator can fix the key without a restart. */
+  /** Loads the vault's key once. A failure is not cached, so the operator can fix the key without a restart. */
   const unlock = (): Promise<Cipher> => {
     unlocked ??= loadCipher(input, getQueries()).catch((error: unknown) => {
       unlocked = null;

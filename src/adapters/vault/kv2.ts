@@ -63,8 +63,8 @@ export function openKv2(input: Kv2Input): Vault {
       body,
       accept: method === 'POST' ? [400, 404] : [404],
     });
-    // The KV engine responds with `errors: []` or the deleted version. A wrong mount, a wrong namespace or a proxy sends
-    // an error message or no JSON.
+    // For a missing secret, the KV engine's 404 has `errors: []` or describes the deleted version. A 404 from a wrong
+    // mount, a wrong namespace or a proxy has an error message or no JSON.
     const detail = formatServerErrors(response.body);
     if (response.status === 404 && (response.body === null || detail !== '')) {
       const namespace = input.namespace === undefined ? '' : ` in namespace ${input.namespace}`;
@@ -134,7 +134,7 @@ export function openKv2(input: Kv2Input): Vault {
     return { value, version };
   };
 
-  /** Returns false if `cas` is no longer the latest version. */
+  /** Writes a secret with check-and-set. Returns false if `cas` is no longer the number of its latest version. */
   const write = async (path: string, value: string, cas: number): Promise<boolean> => {
     versionCache.clear();
     const { status, body } = await requestKv('POST', 'data', path, { data: { value }, options: { cas } });
@@ -156,7 +156,8 @@ export function openKv2(input: Kv2Input): Vault {
     if (typeof newest !== 'number')
       throw new Fault('VAULT_UNREACHABLE', `the vault at ${client.origin} did not return KV v2 metadata for ${path}`);
     const version = body?.data?.versions?.[String(newest)];
-    // The server's clock decides. Its date is rounded down, which would hide a deletion within the same second.
+    // The server's clock decides whether the version has been deleted. Its Date header is rounded down, so a second is
+    // added, or a deletion within the same second would be missed.
     const nowMs = serverTimeMs === null ? clock.nowMs() : serverTimeMs + 1_000;
     return { newest, version: version && isReadable(version, nowMs) ? version : undefined };
   };

@@ -10,7 +10,7 @@ export interface TokenRenewal {
   stop(): Promise<void>;
 }
 
-/** What is known about the current token. A replaced token starts again. */
+/** What is known about the expiry of the current vault token. It is reset when the token is replaced. */
 interface Lease {
   readonly token: string;
   renewAtMs: number;

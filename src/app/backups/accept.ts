@@ -1,4 +1,4 @@
-// Starts afresh in place of an archive store that is gone.
+// Lets the operator accept that an archive store has lost its archives, so that the store can start again empty.
 import { join } from 'node:path';
 import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
 import { requireReplica } from '../../operations/archive/replicate.ts';
@@ -20,7 +20,10 @@ export async function acceptArchiveStore({ deps }: OperationContext, { store }: 
   return { store: store ?? null, wasGone: await acceptStore(deps, opened, store) };
 }
 
-/** Whoever brings archives back into the state directory means to refill it. A store elsewhere may only be unmounted. */
+/**
+ * Accepts the loss of the default store's archives without asking, before a fetch or an import. Whoever brings archives
+ * back into the state directory means to refill it. A store elsewhere is left alone, because it may only be unmounted.
+ */
 export async function acceptDefaultStore({ deps }: OperationContext, note: Call['note']): Promise<void> {
   const { archives, settings } = deps;
   if (archives?.directory !== join(settings.stateDir, 'archives')) return;

@@ -32,7 +32,7 @@ export async function listCoverage(
   }
   const deployed = listInventory(ctx.deps).filter((applied) => !isTemporaryStack(state, applied));
   const results: StackCoverage[] = [];
-  /** Each attempt to reach a node may take a whole timeout, so there is only one. */
+  /** The error of each unreachable node. A node is tried only once, because each attempt may take a whole timeout. */
   const outages = new Map<string, Fault>();
   for (const stack of only === undefined ? deployed.map((applied) => applied.stack).sort() : [only])
     try {

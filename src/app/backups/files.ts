@@ -32,7 +32,10 @@ export interface ArchivePathInput extends StoreInput {
   readonly path: string;
 }
 
-/** The manifest records only the path of a sealed file, so its other fields are null. */
+/**
+ * A file in an archive. The type `sealed` means a secret file that is stored encrypted. The manifest records only the
+ * path of such a file, so its other fields are null.
+ */
 export interface ArchivedFile {
   readonly path: string;
   readonly type: TarEntryType | 'sealed';
@@ -94,7 +97,10 @@ async function explainFailure({ catalog, id }: Selection, error: unknown, signal
   return fault;
 }
 
-/** Streams everything at and below the path. A tar has no index, so each one that it needs is read in full. */
+/**
+ * Lists the archived files at and below the path. A tar has no index, so each tar that the path selects is read in
+ * full.
+ */
 export async function listArchivedFiles(
   ctx: OperationContext,
   input: ArchivePathInput,
@@ -215,7 +221,10 @@ async function addRoot(
   }
 }
 
-/** Only a signed request may change the data of a stack. */
+/**
+ * Refuses to extract into a path that a stack or Windlass uses, because only a signed request may change the data of a
+ * stack.
+ */
 async function assertNotLive(
   ctx: OperationContext,
   { files, manifest }: Selection,

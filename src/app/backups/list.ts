@@ -20,13 +20,13 @@ export interface ArchiveFilter extends StoreInput {
 
 export interface ShowArchiveInput extends StoreInput {
   readonly id: string;
-  /** Makes the result's manifest list the packed files too, which reads their packs. */
+  /** Also lists in the manifest the files that are stored together in packs. The packs have to be read for that. */
   readonly allFiles?: boolean;
 }
 
 export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
 
-/** Where restic alone finds a payload. */
+/** Says where a payload's snapshot is, so that it can be read with plain restic, without Windlass. */
 export interface SnapshotDescription {
   readonly kind: string;
   readonly name: string;
@@ -75,7 +75,10 @@ export async function showArchive(
   return { result: { ...result, manifest }, details: read };
 }
 
-/** The manifest is still shown if a repository cannot be read. */
+/**
+ * Finds the payloads' restic snapshots. A repository that cannot be read is skipped, so that the manifest is still
+ * shown.
+ */
 async function locateSnapshots(
   { storeToRead }: ArchiveCatalog,
   payloads: readonly PayloadRecord[],

@@ -13,8 +13,9 @@ const MIN_DURATION_MS = 1_000;
 const MAX_DURATION_MS = 7 * 86_400_000;
 
 /**
- * Calls `onItem` once the copy is ready, and returns when it is removed. `stop` closes it. No route may call this: the
- * copy shows all archived data, and its addresses exist only on this host.
+ * Runs an archive as a temporary stack. Calls `onItem` once that stack is ready, and returns when it has been removed,
+ * which `stop` asks for. No HTTP route may call this: the temporary stack shows all archived data, and its addresses
+ * exist only on this host.
  */
 export async function openStackBackup(
   ctx: OperationContext,

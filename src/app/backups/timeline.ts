@@ -49,7 +49,10 @@ export interface BackupTimelines {
   readonly fault: { readonly code: string; readonly message: string; readonly help: string } | null;
 }
 
-/** A store that cannot be read does not hide the failed backups that it causes. */
+/**
+ * Returns the backup timeline of one stack or of all. If the archive store cannot be read, the error is returned in
+ * `fault`, so that the failed backups that it causes are still shown.
+ */
 export async function listTimelines(
   ctx: OperationContext,
   { stack: only }: { readonly stack?: string | undefined },

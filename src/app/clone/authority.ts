@@ -10,7 +10,10 @@ import { parseStatement } from '../../core/trust/statement.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Clone } from '../../ports/clone.ts';
 
-/** These two limits are the controller's defaults, because a clone cannot see its configuration. */
+/**
+ * The allowed clock skew and the longest lifetime of a signature. Both are the controller's defaults, because a clone
+ * cannot see the controller's configuration.
+ */
 const CLOCK_SKEW_MS = 5 * 60_000;
 export const MAX_LIFETIME_MS = 30 * 24 * 3_600_000;
 export const POLICY_FOLDER = 'trust/policy';
@@ -21,8 +24,8 @@ export interface CloneAuthority {
   readonly branch: string | null;
   readonly hint: AnchorHint;
   /**
-   * The last commit that modified the anchor hint, or null if it was never modified. Signers are warned, because a pull
-   * request could edit the hint to make them sign for another fleet.
+   * The last commit that modified the anchor hint (the copy of the anchor that is kept in git), or null if it was never
+   * modified. Signers are warned, because a pull request could edit the hint to make them sign for another fleet.
    */
   readonly hintChangedBy: string | null;
   readonly anchor: TrustAnchor;

@@ -16,7 +16,10 @@ export interface RequestRow {
   readonly approved: readonly string[];
   /** Reasons why the controller might refuse the request, which a clone cannot confirm. */
   readonly doubts: readonly string[];
-  /** The base branch that already has the identical file. Such a request does not fail this pull request. */
+  /**
+   * The base branch that already has the identical request file, or null. Such a request does not fail the check of
+   * this pull request.
+   */
   readonly on: string | null;
 }
 

@@ -1,4 +1,6 @@
-// Signs statements in the user's clone with their git signing key, and evaluates them as a controller would.
+// Signs statements in the user's clone with their git signing key, and evaluates them as a controller would. A
+// statement is a signed commit or tag that makes, approves, rejects or withdraws a request, or that signs a policy
+// version.
 import { randomBytes } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
@@ -37,7 +39,7 @@ export interface StatementResult {
   /** The object ID of the commit or tag. */
   readonly oid: string;
   readonly tag: string | null;
-  /** The tag that repeats a signed commit. */
+  /** The tag that repeats the statement of a signed commit, so that it survives a squash or rebase. */
   readonly twinTag?: string;
   readonly principal: string | null;
   /** The reason why the statement does not count, or null if it counts. */
@@ -111,7 +113,10 @@ export class CloneService {
     return { commit, branch };
   }
 
-  /** Reads the anchor and policy at HEAD. Throws CLONE_REFUSED if the hint is missing or no policy matches it. */
+  /**
+   * Reads the anchor and the policy at HEAD. Throws CLONE_REFUSED if the anchor's file is missing or no policy matches
+   * it.
+   */
   async readAuthority(): Promise<CloneAuthority> {
     if (this.clone.isShallow)
       throw new Fault('CLONE_REFUSED', 'this clone is shallow, so statements may be missing: git fetch --unshallow');
@@ -129,7 +134,9 @@ export class CloneService {
     return readDeclaredVolumes(this.clone, commit, stack);
   }
 
-  /** Also chooses the key for later statements. See `Clone.signing`. */
+  /**
+   * Finds the user's signing key and its owner in the policy. The clone then signs with that key; see `Clone.signing`.
+   */
   async identifySigner({ signers }: Pick<CloneAuthority, 'signers'>, keepsConfiguredKey = false): Promise<Signer> {
     const signing = await this.clone.signing({ principals: signers.principals, keepsConfiguredKey });
     return {
@@ -161,7 +168,7 @@ export class CloneService {
     if (input.tag !== undefined) return { oid: await this.clone.tag({ ...input.tag, message }) };
     const { files = [], branch } = input;
     const oid = await this.clone.commit({ message, files, sign: true, ...(branch === undefined ? {} : { branch }) });
-    // The same nonce makes the commit and the tag count once.
+    // The tag repeats the commit's message, including its nonce, so the two count as one signature.
     if (input.twinTag !== undefined)
       await this.clone.tag({ name: input.twinTag, commit: oid, message }).catch((cause: unknown) => {
         if (!(cause instanceof Fault)) throw cause;

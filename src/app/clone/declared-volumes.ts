@@ -7,7 +7,10 @@ import type { Clone, CloneFile } from '../../ports/clone.ts';
 const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'];
 
 export interface DeclaredVolumes {
-  /** Maps Compose volume keys to Docker volume names. A restore may since have created a newer generation. */
+  /**
+   * Maps Compose volume keys to Docker volume names. A restore may since have put the data into a volume with another
+   * name.
+   */
   readonly names: ReadonlyMap<string, string>;
   /** False if the stack has been removed from git. */
   readonly isInHead: boolean;

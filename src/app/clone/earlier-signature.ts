@@ -10,7 +10,10 @@ export interface EarlierSignature {
   readonly expiresMs: number;
 }
 
-/** Returns the signer's tag of this type if it is still what counts for them, and null otherwise. */
+/**
+ * Returns the signer's earlier tag of this type, such as an approval, if it still counts as their signature on the
+ * request. Otherwise returns null.
+ */
 export async function findEarlierSignature(
   service: CloneService,
   { signers, anchor }: CloneAuthority,

@@ -52,7 +52,8 @@ export async function evaluateInClone(
     bytes: file.bytes,
     tip: {
       tip: commit,
-      // Only the controller knows its genesis, which commits were accepted and which requests were claimed.
+      // These checks are assumed to pass, because only the controller knows its first trusted commit (the genesis),
+      // which commits it has accepted and which requests it has run.
       descendsFromGenesis: true,
       descendsFromAccepted: true,
       isRegularBlob: true,
@@ -77,7 +78,10 @@ export async function evaluateInClone(
   return { ...evaluation, ...echoes, bytes: file.bytes };
 }
 
-/** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
+/**
+ * Estimates when a controller first saw a signed statement: at the statement's own date. Ties are broken by `index`,
+ * its position in the list of statements, which is sorted newest first.
+ */
 function estimateFirstSeen(reading: StatementVerification, nowMs: number, index: number): number {
   const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
   return datedMs - index / 1_000;

@@ -37,7 +37,10 @@ export interface FirstPolicyResult {
   readonly trust: { readonly deploy: 'none'; readonly anchor: AnchorHint };
 }
 
-/** If an earlier run committed the same policy and could not publish it, returns that one. */
+/**
+ * Commits the first policy and the anchor. If an earlier run committed the same policy and could not publish it, that
+ * commit is returned instead.
+ */
 export async function commitFirstPolicy(
   service: CloneService,
   input: FirstPolicyInput,
@@ -84,7 +87,8 @@ export async function commitFirstPolicy(
   if (version === null) throw Object.assign(new Error('the policy would not be valid'), { diagnostics });
   const signing = await clone.signing();
   const sign = signing.isWanted && signing.hasKey && (signing.format === 'ssh' || signing.format === 'openpgp');
-  // The anchor is committed with the policy, so its genesis must be an earlier commit.
+  // The anchor names a genesis commit, from which all later history must descend. The anchor is committed with the
+  // policy, so the genesis must be an earlier commit.
   const parent = head.commit ?? (await clone.commit({ message: 'Begin the fleet\n', files: [], sign }));
   const genesis = await chooseGenesis(clone, parent, ref, fetchedTip);
   const hint: AnchorHint = { fleet, ref, environment, genesis: genesis.commit, policy: version.sha256 };

@@ -1,14 +1,18 @@
-// Chooses the anchor's branch and genesis commit, so that the anchor survives a squash or rebase of the set-up branch.
+// Chooses the anchor's branch and its genesis, the commit from which all later history must descend. The choice must
+// survive a squash or rebase of the branch that sets up the policy.
 import type { Clone } from '../../ports/clone.ts';
 
 const MAIN = 'refs/heads/main';
 const MASTER = 'refs/heads/master';
-/** Each step starts a git process. A commit this far back is older than any set-up branch. */
+/**
+ * How far `findEarlyCommit` walks back through the history. Each step starts a git process, and a commit this far back
+ * is older than any branch that sets up the policy.
+ */
 const MAX_STEPS_BACK = 100;
 
 export interface Genesis {
   readonly commit: string;
-  /** False if the clone knows no deployed branch yet. That branch must then be created from this commit. */
+  /** False if the clone knows no deployed branch yet. That branch must then be created from the genesis commit. */
   readonly isOnBranch: boolean;
 }
 

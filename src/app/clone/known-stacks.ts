@@ -19,7 +19,7 @@ export interface StackCheck {
   readonly stacks: readonly string[];
   /** The stacks that the checkout declares. */
   readonly declared: readonly string[];
-  /** A purge is for a stack that is gone, whose volumes may never have been deployed from git. */
+  /** Set for a purge, whose stack is gone, and whose volumes may never have been deployed from git. */
   readonly mayBeGone: boolean;
   readonly allowsUnknown: boolean;
 }
@@ -68,7 +68,10 @@ export async function checkStacks(
   return warnings;
 }
 
-/** A file can name its stack differently from its folder. Of a deleted file, the last version is read. */
+/**
+ * Whether one of the files mentions the stack's name, since a file can name its stack differently from its folder. Of a
+ * deleted file, the last version is read.
+ */
 async function isNamedIn(
   clone: Clone,
   history: readonly FileChange[],
@@ -83,7 +86,10 @@ async function isNamedIn(
   return false;
 }
 
-/** A clone, a move or a renaming restore creates a stack that git never declares. */
+/**
+ * Whether an earlier request creates the stack. A clone, a move or a renaming restore creates a stack that git never
+ * declares.
+ */
 async function isRequestTarget(clone: Clone, history: readonly FileChange[], stack: string): Promise<boolean> {
   const written = history.filter(({ path, oid }) => oid !== null && parseRequestPath(path) !== null);
   for (const { commit, path } of written.slice(0, MAX_REQUESTS_READ)) {

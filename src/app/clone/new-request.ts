@@ -90,7 +90,10 @@ export interface RequestRefusal {
   readonly help: string;
 }
 
-/** Some keys cannot be identified until git signs with them, and those are given the benefit of the doubt. */
+/**
+ * Refuses a signing key that is not in the policy. Some keys cannot be identified until git signs with them, and those
+ * are not refused.
+ */
 export const findKeyRefusal = ({ signing, principal }: Signer): RequestRefusal | null =>
   signing.fingerprint === null || principal !== null
     ? null
@@ -134,11 +137,11 @@ export const canApproveAlone = ({ matching }: RequestRules, principal: string | 
   );
 
 export interface SignedRequest extends SignedStatement {
-  /** Works on the request's commit. */
+  /** A `CloneService` whose HEAD is the request's commit. */
   readonly service: CloneService;
 }
 
-/** Commits on the service's HEAD if `branch` is null, and otherwise creates that branch. */
+/** Signs and commits the request: on the HEAD of `base` if `branch` is null, and otherwise on that new branch. */
 export async function commitRequest(
   base: CloneService,
   authority: CloneAuthority,

@@ -89,9 +89,9 @@ async function loadNextVersion(
 }
 
 export interface PolicyToSign extends PolicyCandidate {
-  /** The service to sign with. For a version from the remote, it leaves the checkout alone. */
+  /** The service to sign with. If the policy version comes from the remote, the service leaves the checkout alone. */
   readonly service: CloneService;
-  /** Its policy is the version before the one to sign. */
+  /** The anchor and the policy version that precedes the one to sign. */
   readonly authority: CloneAuthority;
   /** The remote ref that holds the version, unless it is in the checkout. */
   readonly from?: RemoteRef;
@@ -124,7 +124,8 @@ async function selectVersion(service: CloneService, selection: PolicySelection):
   const localPath = policyPath(selection.number ?? local.policy.version + 1);
   const deployed = findRemoteBranch(remoteRefs ?? [], local.hint.ref);
   const isRemote = deployed !== undefined && (await service.clone.readWorktreeFile(localPath)) === null;
-  // The anchor and the current admins come from the deployed branch, because a proposal could change them.
+  // The anchor and the current admins come from the deployed branch, because the branch that proposes the new policy
+  // could have changed them.
   const base = isRemote ? await service.at(deployed.commit) : service;
   const authority = isRemote ? await base.readAuthority() : local;
   const number = selection.number ?? authority.policy.version + 1;
@@ -141,7 +142,10 @@ async function selectVersion(service: CloneService, selection: PolicySelection):
   return { version: proposal.version, isCommitted: true, service: view, authority, from: proposal.ref };
 }
 
-/** A checkout that is older than the anchor falls back to the remote's tracked branch. */
+/**
+ * Reads the anchor and the policy from the checkout. If the checkout has no anchor yet, they come from the remote's
+ * tracked branch.
+ */
 async function readLocalAuthority(service: CloneService, remoteRefs: readonly RemoteRef[]): Promise<CloneAuthority> {
   const { clone } = service;
   const { commit } = await clone.head();
@@ -152,7 +156,10 @@ async function readLocalAuthority(service: CloneService, remoteRefs: readonly Re
   return (tip === undefined ? service : await service.at(tip)).readAuthority();
 }
 
-/** A clone verifies the chain from version 1, so its files up to the effective version are all genuine. */
+/**
+ * Loads a policy version that has already taken effect, in order to sign it again. A clone verifies the chain from
+ * version 1, so its policy files up to the effective version are all genuine.
+ */
 async function loadRenewal(authority: CloneAuthority, number: number): Promise<Omit<PolicyToSign, 'service'>> {
   const [policy, version] = [number - 1, number].map(
     (wanted) => readPolicy(authority.policyFiles.find(({ path }) => path === policyPath(wanted))!).version!,
@@ -177,7 +184,10 @@ export interface SignPolicyResult extends StatementResult {
   readonly mayStillSign: readonly string[];
 }
 
-/** The details say what the version still lacks with the new signature. */
+/**
+ * Signs a policy version. The reply's `details` say what the version still needs to take effect, or are null if it is
+ * in effect.
+ */
 export async function signPolicyVersion(
   { service, authority, version, isCommitted, from }: PolicyToSign,
   { tag, branch, expiresMs }: SignPolicyInput,

@@ -8,12 +8,14 @@ type Document = Readonly<Record<string, unknown>>;
 const normalize = (stack: string): string => formatStackId(getProjectName(stack), getNodeName(stack));
 
 /**
- * `lists` hold stack IDs, and the first that has a name decides. Throws UsageError for a bare name that it has on
- * several nodes. A name that no list has stays as it is.
+ * Replaces the stack names in a request with IDs that include the node. `lists` hold known stack IDs, and the first
+ * list that has a name decides. Throws UsageError if that list has a bare name on several nodes. A name that no list
+ * has stays as it is.
  */
 export function pinStackIds(document: Document, lists: readonly (readonly string[])[]): Document {
   const { kind, stack, stacks, target, node, rename, ports, from, hold, archivedSecrets } = document;
-  // Git may already declare the stack on its new node, which cannot be where it comes from.
+  // If the stack goes to another node under the same name, git may already declare it there. That declaration must not
+  // be taken for the request's source.
   const keepsName = kind !== 'Restore' && rename === undefined && (target === undefined || target === stack);
   const isSource = (id: string): boolean => !keepsName || getNodeName(id) !== node;
   const resolveName = (name: string): string => {

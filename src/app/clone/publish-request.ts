@@ -13,7 +13,10 @@ import type { RemoteFleet } from './remote-fleet.ts';
 
 /** Each ref below this prefix holds the commit of a request that is signed but not completely published. */
 const PENDING = 'refs/windlass/pending/';
-/** Allows for the time between reading the flags and signing. */
+/**
+ * The tolerance when the time flags of a repeated command are compared with a pending request. It allows for the time
+ * that passed between reading the flags and signing.
+ */
 const REVIEW_MS = 5 * 60_000;
 
 export interface Destination {

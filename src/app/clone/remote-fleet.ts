@@ -9,9 +9,15 @@ import { type CloneRemote, FETCHED, type RemoteRef } from '../../ports/clone-rem
 import type { CloneAuthority } from './authority.ts';
 import type { CloneRequestEvaluation, CloneService } from './clone-service.ts';
 
-/** Anyone who can open a pull request can add versions, and each one costs two git processes. */
+/**
+ * The most different files that are read for one request ID. Anyone who can open a pull request can add one, and each
+ * costs two git processes.
+ */
 const MAX_VERSIONS = 20;
-/** Every later branch also has a merged request, so only the first few commits are searched for statements. */
+/**
+ * The most commits with the same request file that are searched for signatures. Once a request is merged, every later
+ * branch has it too.
+ */
 const MAX_COMMITS = 50;
 
 export interface RemoteFleet {
@@ -19,20 +25,22 @@ export interface RemoteFleet {
   readonly refs: readonly RemoteRef[];
   /** The branch that the controller tracks, without `refs/heads/`. */
   readonly branch: string;
-  /** Works on the tip of that branch. */
+  /** A `CloneService` whose HEAD is the tip of the tracked branch. */
   readonly service: CloneService;
-  /** The anchor and policy at that tip. Those of an unmerged branch are never used. */
+  /** The anchor and the policy at the tip of the tracked branch. Those of an unmerged branch are never used. */
   readonly authority: CloneAuthority;
 }
 
-/** One content of a request file, and the places that have it. */
+/**
+ * One version of a request file. Branches, pull requests and tags may hold different files under the same request ID.
+ */
 export interface RequestVersion {
   readonly sha256: string;
   readonly bytes: Uint8Array;
-  /** The commits that have it. The first is the one to sign on. */
+  /** The commits that have this version of the request file. The first is the one to sign on. */
   readonly commits: readonly string[];
   readonly places: readonly string[];
-  /** False if only tags, pull request refs or the local checkout have it. */
+  /** False if no remote branch has this version, but only tags, pull request refs or the local checkout. */
   readonly isOnBranch: boolean;
 }
 
@@ -56,7 +64,10 @@ async function readTrackedBranch(clone: Clone, commit: string): Promise<string |
   return parsed !== null && 'hint' in parsed ? parsed.hint.ref.replace(/^refs\/heads\//, '') : null;
 }
 
-/** The checkout may be older than the anchor, so the remote's usual main branches are tried after HEAD. */
+/**
+ * Finds the branch that the controller tracks, which the anchor names. The checkout may be older than the anchor, so
+ * the remote's `main` and `master` are tried after HEAD.
+ */
 export async function findTrackedBranch(clone: Clone, branches: readonly RemoteRef[]): Promise<string | null> {
   const { commit: head } = await clone.head();
   const usual = branches.filter(({ name }) => name === 'main' || name === 'master').map(({ commit }) => commit);
@@ -127,7 +138,10 @@ export async function evaluateVersion(
   return { service, evaluation };
 }
 
-/** After a removal on the tracked branch, a signature counts only on a commit that follows it. */
+/**
+ * Moves a commit that descends from `change`, the request file's last change on the tracked branch, to the front. If
+ * the request was removed there, a signature counts only on a commit that follows the removal.
+ */
 async function preferDescendant(
   clone: Clone,
   commits: readonly string[],

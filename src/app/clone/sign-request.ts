@@ -47,7 +47,7 @@ export interface SignRequestInput {
   readonly reason: string | undefined;
   /** By default, the signature expires with the request. */
   readonly expiresMs: number | undefined;
-  /** A tag to use instead of signing again. */
+  /** The signer's earlier tag, which is used instead of signing again. */
   readonly earlier?: EarlierSignature | null;
 }
 

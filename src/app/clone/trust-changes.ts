@@ -55,7 +55,9 @@ export async function listTrustChanges(clone: Clone, nowMs: number): Promise<rea
   ];
 }
 
-/** Lists the branches named by any version of the anchor hint, because HEAD could have changed the hint. */
+/**
+ * Lists the branches that any version of the anchor's file in git has named, because HEAD could have changed that file.
+ */
 async function listAnchoredBranches(clone: Clone, commit: string): Promise<readonly string[]> {
   const branches = new Set(['refs/heads/main']);
   for (const revision of [commit, ...(await clone.listFileCommits(ANCHOR_PATH))])

@@ -31,8 +31,9 @@ import {
 import { findHolds } from './select-work.ts';
 
 /**
- * Deploys the plan's stacks, prunes unless the guard forbids it, and updates the conditions as the controller does.
- * Throws HISTORY_REWRITTEN or LOCK_HELD before changing anything. Errors of single stacks are returned in `failures`.
+ * Deploys the plan's stacks, prunes those that have left git unless the prune guard holds them back, and updates the
+ * stacks' conditions as the controller does. Throws HISTORY_REWRITTEN or LOCK_HELD before changing anything. Errors of
+ * single stacks are returned in `failures`.
  */
 export async function applyPlan(
   ctx: OperationContext,
@@ -50,7 +51,7 @@ export async function applyPlan(
 ): Promise<{
   readonly outcome: DeployOutcome | null;
   readonly removed: readonly RunRecord[];
-  /** The undeclared stacks that keep running because their successor was not deployed. */
+  /** The stacks that have left git but keep running, because the stack that replaces them was not deployed. */
   readonly kept: readonly Handover[];
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
@@ -62,7 +63,8 @@ export async function applyPlan(
     ...view.work.flatMap((planned) => (overtakesJobs(ctx.deps, planned) ? [] : planned.name)),
     ...(options.prune ? listUnguarded(view.prunePlan).map(({ stack }) => stack) : []),
   ];
-  // A commit that is accepted during the wait makes this plan stale too.
+  // Another process may accept a newer commit during this wait, which makes the plan stale, so `acceptSnapshot` runs
+  // again afterwards.
   const endTurn = await waitForJobs(ctx, waiting, {
     signal: options.stop ?? options.signal ?? new AbortController().signal,
     note,
@@ -95,7 +97,7 @@ export async function applyPlan(
     for (const [name, fault] of outcome.failures) failures.set(name, fault);
     for (const { stack } of outcome.removed) publishUninstalled(ctx.deps, stack, revision);
     const notStarted = new Set(outcome.notStarted);
-    // Concurrent observations of one node are merged.
+    // The stacks are finished in parallel, because the observer merges concurrent reads of one node's engine.
     const toRollBack = await Promise.all(
       work
         .filter(({ name }) => !notStarted.has(name))
@@ -120,7 +122,7 @@ export async function applyPlan(
     revision,
     signal: options.signal ?? new AbortController().signal,
     stop: options.stop,
-    // Keep a running stack if its successor was not deployed.
+    // A stack that has left git keeps running if the stack that replaces it was not deployed.
     shouldKeep: ({ stack }) => {
       const handover = view.handovers.find(
         ({ predecessor, successor }) => predecessor.stack === stack && !deployed.has(successor),

@@ -31,7 +31,10 @@ export interface ApplyInput {
 export interface ApplyResult {
   readonly runs: readonly RunRecord[];
   readonly removed: readonly RunRecord[];
-  /** The undeclared stacks that keep running `until` their successor is deployed. Absent if there was no work. */
+  /**
+   * The stacks that have left git but keep running until the stack that replaces them, named in `until`, is deployed.
+   * Absent if there was no work.
+   */
   readonly kept?: readonly { readonly stack: string; readonly until: string; readonly takes: string }[];
   readonly failures: Readonly<Record<string, Pick<Fault, 'code' | 'message' | 'data'>>>;
   readonly leftOut: Readonly<Record<string, SkippedStack>>;

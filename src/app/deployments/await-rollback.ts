@@ -26,7 +26,7 @@ export interface AwaitRollbackInput extends StackInput {
 
 export type RollbackEnd =
   | { readonly outcome: 'succeeded' }
-  /** No controller reports on the rollback. One that starts finds it in its first pass. */
+  /** No controller is running. One that starts carries out the rollback in its first pass. */
   | { readonly outcome: 'queued' }
   /** `unfinished` means that the wait has ended, but the rollback may still succeed. */
   | { readonly outcome: 'failed' | 'unfinished'; readonly message: string };
@@ -74,19 +74,22 @@ function judgeRollback({ deps }: OperationContext, stack: string, to: string, as
   const ended = run && run.endedAtMs > askedAtMs ? run : undefined;
   const ready = findCondition(store.conditions(stack), 'Ready');
   const isAnswered = state.controller.pendingRetries.get(stack) === null;
-  // The status follows the run, and a command that comes next should find it up to date.
+  // The controller stores the stack's status shortly after the run ends. Wait for that, so that the user's next command
+  // finds the status up to date.
   const isReported = isAnswered && ready?.reason !== 'Progressing';
   if (ended && !isReported && deps.clock.nowMs() - ended.endedAtMs < STATUS_DELAY_MS) return null;
   if (ended?.outcome === 'succeeded') return { outcome: 'succeeded' };
   if (ended?.outcome === 'failed') return { outcome: 'failed', message: `${subject} failed: ${ended.message}` };
   const rollback = readRollback(deps, stack);
   const isDeploySince = latest?.operation === 'deploy' && latest.revision !== to && latest.startedAtMs > askedAtMs;
-  // A retry of the rejected commit can start before the controller has heard of the rollback, which then cancels it.
+  // The controller may start to retry the commit that is being rolled back before it hears of the rollback. The
+  // rollback then cancels that deploy, so it does not count as a newer one.
   const isOvertaken = isDeploySince && !rollback?.isHeld && latest.revision !== rollback?.revision;
   if (isOvertaken || rollback?.instead !== to)
     return { outcome: 'failed', message: `a newer commit or command has replaced ${subject}` };
   const [hold] = listVisibleHolds(deps, stack).filter(({ service }) => service === '');
   if (hold) return { outcome: 'unfinished', message: `${subject} waits, because the stack is now ${hold.kind}` };
-  // A target that is refused starts no run.
+  // If the controller refuses the commit to roll back to, it starts no run, and only the stack's status shows the
+  // failure.
   return ready?.reason === 'RollbackFailed' && isAnswered ? { outcome: 'failed', message: ready.message } : null;
 }

@@ -15,7 +15,10 @@ export interface ImageCheckInput {
   readonly checkImages?: boolean;
 }
 
-/** A failure of the check is thrown after `reconcile`, so that it holds back no other image or stack. */
+/**
+ * With `checkImages`, asks the registry for moved tags before it calls `reconcile`. A failure of the check is thrown
+ * only after `reconcile`, so that it holds back no other image or stack.
+ */
 export async function withImageCheck<Result>(
   ctx: OperationContext,
   { stacks = [], checkImages }: ImageCheckInput,

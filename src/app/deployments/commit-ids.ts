@@ -5,7 +5,9 @@ import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
 
 const MAX_SEARCHED_RUNS = 1_000;
-/** Each of these costs a search of the repository's history. */
+/**
+ * The most deployed revisions for which the stack's last change is looked up. Each costs a search of the git history.
+ */
 const MAX_SEARCHED_CHANGES = 50;
 const MAX_SEARCHED_COMMITS = 100_000;
 
@@ -17,7 +19,10 @@ function selectMatch(commits: Iterable<string>, prefix: string): string | undefi
   return commit;
 }
 
-/** Finds a revision that was deployed successfully, by its own ID or by that of the change that it deployed. */
+/**
+ * Finds a revision of the stack that was deployed successfully. `prefix` may abbreviate that commit, or the last commit
+ * before it that changed the stack.
+ */
 export async function findDeployedRevision(
   ctx: OperationContext,
   stack: string,

@@ -44,14 +44,16 @@ export async function evaluateStack(
   acceptedOnly = false,
 ): Promise<StackEvaluation> {
   const applied = ctx.deps.store.applied(name);
-  // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
+  // A stack that a request created is not part of the plan. It is compared with the commit that Windlass generated for
+  // it.
   if (applied && isCreatedByRequest(ctx.deps.state, applied)) {
     const snapshot = await fetchFleet(ctx);
     const { revisions, observer } = ctx.forStack(name);
     if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
       return requireEvaluation(name, await revisions.evaluate([name], snapshot, await observer.observe([name])));
   }
-  // Throws NODE_UNKNOWN, which the plan would only attach to the stack.
+  // This call throws NODE_UNKNOWN if the stack's node is not configured. The plan would only attach that error to the
+  // stack.
   ctx.forStack(name);
   const { evaluations, rejection } = await createPlan(ctx, [name], { acceptedOnly });
   if (rejection) throw rejection;

@@ -1,5 +1,6 @@
 // Finds the work that an apply has caused in stacks that were already deployed or in sync, such as removing a network
-// that its last user has just left. No order of the stacks can avoid it: that user needed the new network first.
+// that another stack's last container has just left. No order of deploying the stacks avoids this, because that
+// container needed the new network first.
 
 import type { Cause } from '../../core/diff/change.ts';
 import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
@@ -19,7 +20,10 @@ const CROSS_STACK_CAUSES: ReadonlySet<Cause> = new Set([
   'dependency-anew',
 ]);
 
-/** Any other drift appeared after the plan was confirmed, so such a stack is left to the next plan. */
+/**
+ * Returns the stacks whose drift was caused only by the deploys of other stacks. Any other drift appeared after the
+ * plan was confirmed, so a stack that has some is left to the next plan.
+ */
 export async function findFollowUpWork(
   ctx: OperationContext,
   view: PlanView,
@@ -33,7 +37,7 @@ export async function findFollowUpWork(
       !isSkipped(evaluation.name) &&
       !isLocked(ctx.deps, evaluation.name),
   );
-  // Concurrent observations of one node are merged.
+  // The stacks are observed in parallel, because the observer merges concurrent reads of one node's engine.
   const current = await Promise.all(
     candidates.map(async (planned) => {
       const { evaluator, observer } = ctx.forStack(planned.name);

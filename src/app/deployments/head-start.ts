@@ -1,4 +1,5 @@
-// Puts the nodes of deployed stacks to work while a plan fetches and loads the fleet, instead of afterwards.
+// Speeds up a plan by connecting to the nodes of deployed stacks and inspecting them while the fleet is still being
+// fetched and loaded, instead of afterwards.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
@@ -7,7 +8,10 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../state/inventory.ts';
 
-/** Loading blocks the process. For a larger fleet, calls in flight could reach their deadline although the engine answered. */
+/**
+ * With more deployed stacks than this, the nodes are not contacted early. Loading the fleet blocks the process, so
+ * calls in flight could reach their deadline although the engine has answered.
+ */
 const MAX_STACKS = 200;
 
 interface EarlyObservation {
@@ -33,7 +37,10 @@ export class HeadStart {
     }
   }
 
-  /** Call this after the fetch, which can take so long that an earlier observation would be outdated. */
+  /**
+   * Starts inspecting the nodes. Call it after the git fetch, which can take so long that an earlier observation would
+   * be outdated.
+   */
   startObserving(): void {
     for (const [ctx, deployed] of this.#nodes) {
       const stacks = deployed.map(({ stack }) => stack);
@@ -44,7 +51,10 @@ export class HeadStart {
     }
   }
 
-  /** Returns an observation of the node with the details of the stacks' containers: the early one if it has them all. */
+  /**
+   * Returns the state of the node, with the details of the stacks' containers. It reuses the observation that
+   * `startObserving` began if that covers all the stacks.
+   */
   async observe(ctx: OperationContext, stacks: readonly string[]): Promise<ObservedIndex> {
     const early = this.#observations.get(ctx);
     if (early?.includesSwarm === ctx.observer.usesSwarm()) {

@@ -22,7 +22,7 @@ export interface StalePart {
   readonly reason: string;
 }
 
-/** The basis comes from a file that the operator may have edited. */
+/** Validates a `PlanBasis`, because it comes from the file of a saved plan, which the operator may have edited. */
 function isPlanBasis(value: unknown): value is PlanBasis {
   const { deploy, uninstall } = (value ?? {}) as Partial<PlanBasis>;
   const hasContainers = (stack: Partial<StackBasis> | null): boolean =>
@@ -51,7 +51,10 @@ function recordStackBasis({ name, resolved, diff, index }: EvaluatedStack): Stac
   };
 }
 
-/** Without a readable basis, lists the stacks of the new plan, because the difference cannot be narrowed down. */
+/**
+ * Lists what has changed since a plan was saved. If the saved `basis` is unreadable, it lists all stacks of the new
+ * plan, because the difference cannot be narrowed down.
+ */
 export function findStaleParts({ basis }: { readonly basis?: unknown }, view: PlanView): readonly StalePart[] {
   const uninstall = view.prunePlan.removable.map(({ stack }) => stack);
   const listNewUninstalls = (before: readonly string[]): StalePart[] =>

@@ -6,7 +6,11 @@ import type { OperationContext } from '../../operations/context.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import { filterByNode, listInventory } from '../../state/inventory.ts';
 
-/** `pruned` are project names. `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
+/**
+ * Plans again each stack that joins another stack's container, as if the other changes had been made. `pruned` are the
+ * names of the projects to remove. `select` returns the stacks that would be deployed, because held and waiting stacks
+ * affect no other stack.
+ */
 export async function planDependents(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],
@@ -40,7 +44,10 @@ export async function planDependents(
   return warnAboutSkippedDependents(ctx, planned, select(planned));
 }
 
-/** A dependent that is not selected, held or refused keeps the namespaces of the old container. */
+/**
+ * Warns when the plan replaces a container whose namespaces are shared by a stack that is not deployed with it, because
+ * it is unselected, held or refused. That stack keeps the namespaces of the old container.
+ */
 function warnAboutSkippedDependents(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],

@@ -8,7 +8,10 @@ import { listEarlierCopies } from '../../operations/reconcile/earlier-copies.ts'
 import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 
-/** Makes each copy of a stack follow the earlier ones, and refuses a stack that waits for a blocked one on another node. */
+/**
+ * Makes a stack that runs on several nodes wait for its update on the earlier nodes. Also refuses to update a stack
+ * that waits for a blocked stack on another node.
+ */
 export function linkAcrossNodes(
   { deps }: OperationContext,
   { fleet }: FleetSnapshot,
@@ -45,7 +48,8 @@ export function linkAcrossNodes(
       : dependencies.some(({ stack, kind }) => kind === 'earlier-copy' && stack === provider);
   const providers = new Set([...blocked, ...stopped]);
   const refused = new Set<string>();
-  // The loop also visits the stacks that it adds. Each node's evaluation has already covered its own blocked stacks.
+  // The loop also visits the stacks that it adds to `providers`, so a refusal spreads along a chain of dependencies.
+  // Waiting for a blocked stack on the same node was already handled by that node's evaluation.
   for (const provider of providers)
     for (const evaluated of linked.values()) {
       if (!isUpdate(evaluated) || held.has(evaluated.name) || !waitsFor(evaluated, provider)) continue;

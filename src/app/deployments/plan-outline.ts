@@ -37,7 +37,7 @@ export interface HandoverOutline {
   readonly resource: string;
 }
 
-/** Every `PlanView` is one, and describes the fields. */
+/** The fields of a `PlanView` that are needed to show the plan. `PlanView` documents them. */
 export interface PlanOutline {
   readonly snapshot: {
     readonly revision: Pick<Revision, 'ref' | 'commit' | 'subject'>;

@@ -13,7 +13,10 @@ import { RELIABLE_FILE_SYSTEMS } from './stage-folder.ts';
 import type { StagedTarOptions } from './staged-tar.ts';
 import { awaitWriteBarrier, QUIET_MS } from './write-barrier.ts';
 
-/** After a power cut a file may have its new content but its old ctime, and a disk can be edited while the host is off. */
+/**
+ * The boot ID is part of the fingerprint, so that a reboot invalidates it. After a power cut a file may have its new
+ * content but its old ctime, and a disk can be edited while the host is off.
+ */
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 /** The number of blocks comes first because it is not hashed: it changes when the kernel writes a file back. */
 const ENTRY_FORMAT = '%b %y %D %s %C@ %i,%T@,%m,%n %P\\0';
@@ -35,15 +38,15 @@ type Command = readonly [string, ...string[]];
 export interface FingerprintOptions extends StagedTarOptions {
   /** Limits the scan to this entry of the folder. */
   readonly file?: string | undefined;
-  /** Runs a command in a helper container, in which `root` is the folder. Absent for a folder on this host. */
+  /** Runs a command in a helper container, where the scanned folder is at `root`. Absent for a folder on this host. */
   readonly streamInHelper?: ((command: Command, signal: AbortSignal) => AsyncIterable<Buffer>) | undefined;
   /** An earlier fingerprint. The result names what has changed since. */
   readonly since?: PayloadFingerprint | undefined;
 }
 
 /**
- * Returns null if timestamps prove nothing here, and throws if the folder cannot be scanned. Data of less than
- * `minReusableBytes` is read again by every backup.
+ * Computes the folder's fingerprint. Returns null if timestamps cannot be trusted to reveal a change in this folder,
+ * and throws if it cannot be scanned. Data of less than `minReusableBytes` is read again by every backup.
  */
 export async function fingerprintFolder(
   options: FingerprintOptions,
@@ -57,7 +60,8 @@ export async function fingerprintFolder(
   const activity = `checking ${options.displayName}`;
   for await (const chunk of streamWithStallTimeout(output, options.stallMs, activity, options.onStall))
     if (!scan.write(chunk)) return null;
-  // The user decides which extended attributes tar can see. Its arguments include the path and the excludes.
+  // The digest also covers the boot ID, the user and tar's arguments. The user decides which extended attributes tar
+  // can see, and the arguments include the path and the excludes.
   const context = [await readFile(BOOT_ID, 'utf8'), process.getuid?.(), buildTarCreateArguments(root, exclude)];
   const digest = scan.end(JSON.stringify(context));
   const { tarBytes, entryCount, newestChangeMs, newestSeenAtMs } = scan;
@@ -87,10 +91,13 @@ export async function fingerprintFolder(
   };
 }
 
-/** The output is the magic number of the file system, and then the entries. Each of them ends with a zero byte. */
+/**
+ * Builds the `find` command that scans a folder. It prints the magic number of the file system, and then the entries.
+ * Each of them ends with a zero byte.
+ */
 function buildFindCommand(start: string, exclude: readonly string[]): Command {
   const pattern = start.replace(/[.*+?^${}()|[\\]/g, '\\$&');
-  // Every entry is compared with the start, for which a glob is faster than a regular expression.
+  // `find` tests each entry for being the starting path, and a glob does that faster than a regular expression.
   const isStart = ['-path', start.replace(/[*?[\\]/g, '\\$&')];
   const pruned = exclude.flatMap((glob) => toGlobPattern(glob) ?? []);
   return [
@@ -120,7 +127,7 @@ async function* streamOnHost(
 }
 
 interface Entry {
-  /** Everything that a change to the entry would alter, and its path. */
+  /** The entry's path and all the inode fields that a change to the entry would alter. */
   readonly version: string;
   readonly path: string;
   readonly isDirectory: boolean;
@@ -206,5 +213,5 @@ class FolderScan {
   }
 }
 
-/** Copies a part of a string, which would otherwise keep the whole chunk that it was cut from in memory. */
+/** Copies a substring. V8 would otherwise keep the whole chunk of output that it was cut from in memory. */
 const detach = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');

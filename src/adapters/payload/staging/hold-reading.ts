@@ -11,7 +11,11 @@ import { Spool } from './spool.ts';
 const CIPHER = 'aes-256-ctr';
 const READ_BYTES = 1024 * 1024;
 
-/** Uses at most half of the space that `directory` has beyond `reserveBytes`. Throws the errors of the read. */
+/**
+ * Reads a payload's stream into a temporary file in `directory`, and returns a stream that replays it and then
+ * continues with whatever did not fit. It uses at most half of the free space beyond `reserveBytes`, and throws the
+ * errors of the read.
+ */
 export async function holdReading(
   reading: PayloadReading,
   directory: string,

@@ -1,15 +1,16 @@
-// Updates the spooled content of a large file by comparing it with the file and writing only the blocks that differ.
-// No file system reports which parts of a file changed, and comparing is several times faster than copying.
+// Updates the copy of a large file in the spool, the temporary file in which a backup collects its tar. Only the blocks
+// that differ are written. No file system reports which parts of a file changed, and comparing is several times faster
+// than copying.
 import type { FileHandle } from 'node:fs/promises';
 import type { TarLayout } from '../../../core/archive/tar-listing.ts';
 import { readExactly, type Spool, type SpooledEntry } from './spool.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 32 * 1024;
-/** The size of Node's thread pool. */
+/** How many chunks are compared at the same time. It equals the size of Node's thread pool. */
 const LANES = 4;
 
-/** A part of the spool. */
+/** A range of bytes in the spool, the temporary file that holds the tar entries. */
 export type Range = readonly [start: number, end: number];
 
 interface Chunk {
@@ -20,7 +21,10 @@ interface Chunk {
   readonly spooledAt: number | null;
 }
 
-/** Returns the ranges that hold the current content of `extents`, in order. It invalidates `previous`. */
+/**
+ * Brings the spool's copy of a file up to date, and returns the ranges of the spool that hold the file's `extents`, in
+ * order. The earlier copy, `previous`, is overwritten in place and must not be used again.
+ */
 export async function patchFile(
   spool: Spool,
   file: FileHandle,

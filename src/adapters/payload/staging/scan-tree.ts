@@ -6,9 +6,9 @@ import { Fault } from '../../../core/fault.ts';
 import { nullIfAbsent } from '../../files/errno.ts';
 import { openTreeReader } from '../../files/tree-reader.ts';
 
-/** Each entry takes about 1 KiB of memory until the backup ends. */
+/** The most entries that a scanned folder may have. Each takes about 1 KiB of memory until the backup ends. */
 export const MAX_ENTRIES = 250_000;
-/** The reader's calls may be synchronous, so the scan works in short slices. */
+/** The scan yields to the event loop this often, because its file system calls may be synchronous. */
 const SLICE_MS = 10;
 /** A tar entry has a header, an extended header with its records, and padding. */
 export const ENTRY_OVERHEAD_BYTES = 1792;

@@ -7,7 +7,7 @@ import { Fault } from '../../../core/fault.ts';
 import { WriteBehind } from '../../files/write-behind.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 
-/** Node has no constant for it. */
+/** The Linux flag that opens a temporary file without a name. Node has no constant for it. */
 const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
 const WRITE_BYTES = 1024 * 1024;
 const SPACE_CHECK_BYTES = 32 * 1024 * 1024;
@@ -67,8 +67,9 @@ export class Spool {
   }
 
   /**
-   * Appends a whole tar and returns its entries by path. Nothing else may append meanwhile. It keeps pace with the disk
-   * only while the services run (`isLive`), so that a slow disk does not lengthen their stop.
+   * Appends a whole tar and returns its entries by path. Nothing else may append meanwhile. While the services run
+   * (`isLive`), it waits for the disk to keep up with the writes. Otherwise it does not, so that a slow disk does not
+   * lengthen their downtime.
    */
   async appendTar(
     tar: AsyncIterable<Buffer>,

@@ -1,4 +1,5 @@
-// Decides whether a folder on this host can be copied while its services run, and makes that copy.
+// Decides whether a folder on this host can be copied to a temporary file while its services run, and makes that copy.
+// The backup then needs to quiesce the services only to read what has changed since.
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
@@ -16,7 +17,10 @@ import { StagedTar, type StagedTarOptions } from './staged-tar.ts';
 export const RELIABLE_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
 
 export interface StagingLimits {
-  /** Less data is read faster than a service restarts, so a copy would gain nothing. */
+  /**
+   * The smallest folder that is copied while its services run. Less data is read faster than a service restarts, so
+   * copying it in advance would gain nothing.
+   */
   readonly minBytes: number;
   /** The free space that is left to the running services. */
   readonly reserveBytes: number;
@@ -24,7 +28,10 @@ export interface StagingLimits {
 
 export const STAGING_LIMITS: StagingLimits = { minBytes: 32 * 1024 * 1024, reserveBytes: 512 * 1024 * 1024 };
 
-/** This is the first call on the folder, so it is the one that blocks if a network file system has lost its server. */
+/**
+ * Whether the folder's file system sets ctimes reliably. The check has a timeout, because it is the first call on the
+ * folder, and so the one that blocks if a network file system has lost its server.
+ */
 async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions): Promise<boolean> {
   const { type } = await withStallTimeout(statfs(path), stallMs, `checking the folder ${path}`, onStall);
   return RELIABLE_FILE_SYSTEMS.has(type >>> 0);
@@ -32,7 +39,7 @@ async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions):
 
 export class FolderStager {
   readonly #limits: StagingLimits;
-  /** The size of the open copies, whose archives have yet to be written. */
+  /** The total size of the temporary copies of folders that still have to be written to an archive. */
   #stagedBytes = 0;
 
   constructor(limits: StagingLimits) {

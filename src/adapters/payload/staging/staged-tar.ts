@@ -39,7 +39,10 @@ function describes(spooled: SpooledEntry | undefined, { isFile, size, mtimeNs }:
 }
 
 export class StagedTar {
-  /** What tar cannot archive, such as sockets. Every pass meets them again, because they have no copy. */
+  /**
+   * What tar cannot archive, such as sockets. Each pass rebuilds the list: these entries are never in the spool, so tar
+   * is always asked for them again.
+   */
   notCaptured: string[] = [];
   readonly #options: StagedTarOptions;
   readonly #spool: Spool;
@@ -48,21 +51,27 @@ export class StagedTar {
   /** The parts of the final tar, in order. A number stands for that many zero bytes. */
   #parts: readonly (Range | number)[] | null = null;
 
-  /** `before` must be scanned before `copy` is called. The caller closes the spool. */
+  /** `before` is a scan of the folder, which must be made before `copy` is called. The caller closes the spool. */
   constructor(spool: Spool, before: Scan, options: StagedTarOptions) {
     this.#spool = spool;
     this.#before = before;
     this.#options = options;
   }
 
-  /** Every write is either part of this copy, or gives its file a ctime that differs from the earlier scan. */
+  /**
+   * Copies the whole folder into the spool while its services run. Every write to the folder is either part of this
+   * copy, or gives its file a ctime that differs from the earlier scan.
+   */
   async copy(signal: AbortSignal, onBytes?: (bytes: number) => void): Promise<void> {
     await awaitWriteBarrier(this.#options, this.#before.newestChangeMs, signal);
     this.#copied = await this.#spool.appendTar(this.#runTar(null, true, signal), { isLive: true, onBytes });
     this.#assemble(this.#before.entries, (key) => this.#copied.get(key));
   }
 
-  /** Copies again what has changed, while the services still run. It gives the same promise as `copy`. */
+  /**
+   * Copies the changed entries again while the services still run. As with `copy`, a write that it misses changes a
+   * ctime, so the next scan finds it.
+   */
   async refresh(signal: AbortSignal): Promise<void> {
     const scan = await scanTree(this.#options.root, this.#options.exclude, signal);
     await awaitWriteBarrier(this.#options, scan.newestChangeMs, signal);
@@ -73,7 +82,10 @@ export class StagedTar {
     this.#assemble(scan.entries, (key) => this.#copied.get(key));
   }
 
-  /** Reads what changed since the last scan, and must come last. Throws PAYLOAD_CHANGED if something still writes to it. */
+  /**
+   * The last pass, made once the services are quiesced: it reads what has changed since the previous scan. Throws
+   * PAYLOAD_CHANGED if something still writes to the folder.
+   */
   async update(signal: AbortSignal): Promise<void> {
     const { root, exclude } = this.#options;
     const { entries } = await scanTree(root, exclude, signal);
@@ -141,7 +153,7 @@ export class StagedTar {
     }
   }
 
-  /** Returns the entries whose copy cannot be used, in the order of the scan. */
+  /** Returns the entries whose copy in the spool is missing or out of date, in the order of the scan. */
   #listChanged(entries: Scan['entries']): ReadonlySet<ScannedEntry> {
     // Tar stores the content of hard links under the first name, so they are reused or read again together.
     const firstLinks = new Map<bigint, string>();
@@ -205,7 +217,7 @@ export class StagedTar {
       stallMs,
       onStall,
       allowChanging: isLive,
-      // The second scan finds every changed file by itself.
+      // tar's reports of changed files are ignored, because the next scan of the folder finds every changed file.
       onChanged: () => {},
       onNotCaptured: (message) => void this.notCaptured.push(message),
     });
@@ -229,7 +241,10 @@ const sumParts = (parts: readonly (Range | number)[]): number =>
 const createChangedFault = (name: string): Fault =>
   new Fault('PAYLOAD_CHANGED', `${toKey(name)} changed although the services are quiesced`);
 
-/** Includes the parent directories, because replacing one with a symlink would redirect a read by path. */
+/**
+ * Throws PAYLOAD_CHANGED if an entry in `changed` differs from its scan. Its parent directories are checked too,
+ * because replacing one with a symlink would redirect a read by path.
+ */
 async function assertUnchanged(
   root: string,
   entries: Scan['entries'],

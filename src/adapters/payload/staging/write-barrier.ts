@@ -5,13 +5,17 @@ import { cleanEnvironment, type Programs } from '../../process/run.ts';
 import { TAR_ENVIRONMENT } from '../tar-command.ts';
 
 /**
- * A write within the timestamp tick of the previous one leaves the ctime as it is, and a write that has set the ctime
- * may still be copying its data. Ticks last up to a second.
+ * How long to wait after a folder's newest change before reading it. A write within the timestamp tick of the previous
+ * one leaves the ctime as it is, and a write that has set the ctime may still be copying its data. Ticks last up to a
+ * second.
  */
 export const QUIET_MS = 1_100;
 const SYNC_TIMEOUT_MS = 10 * 60_000;
 
-/** Call it after the scan and before the data is read. `newestChangeMs` is the newest ctime of that scan. */
+/**
+ * Waits until any further write to the folder is sure to change a ctime. Call it after the scan and before the data is
+ * read. `newestChangeMs` is the newest ctime of that scan.
+ */
 export async function awaitWriteBarrier(
   { programs, root }: { readonly programs: Programs; readonly root: string },
   newestChangeMs: number,

@@ -162,7 +162,7 @@ export function openEngineApiTransport(options: {
       if (root !== null && location.kind === 'volume')
         await chownVolumeRoot(client, location.name, root, image, signal);
     },
-    // The archive API has no such call.
+    // The Docker archive API has no call that flushes data to disk.
     flush: async () => {},
   };
 }

@@ -36,7 +36,8 @@ export function openHostPathTransport(options: {
     signal,
   });
 
-  // Only a success is remembered. Another tar that replaces GNU's rejects its options, so the transfer fails.
+  // Only a successful check for GNU tar is cached. If another tar replaces it later, that tar rejects GNU's options, so
+  // the transfer fails.
   let wasGnuTarFound = false;
 
   async function hasGnuTar(signal: AbortSignal): Promise<boolean> {

@@ -18,7 +18,10 @@ export interface TransportReadOptions {
   readonly signal: AbortSignal;
   readonly exclude: readonly string[];
   readonly allowChanging: boolean;
-  /** Halves tar's CPU time. It changes the padding at the end, and with it the digest, so it is not for backups. */
+  /**
+   * Makes tar write 64 KiB records, which halves its CPU time. That changes the padding at the end of the tar, and with
+   * it the digest, so backups must not use it.
+   */
   readonly hasLargeRecords?: boolean;
   readonly onChanged?: ((path: string) => void) | undefined;
   /** Called before the stream ends, once for each thing that the tar omits. */

@@ -32,8 +32,8 @@ export async function openBackupWriter(
     return opened.get(node)!;
   };
   /**
-   * Records the run as `running` before its first upload. `open` does not, so a writer that is opened only to check the
-   * repository leaves no record.
+   * Opens the node's repository, and records this backup as `running` before its first upload. `open` records nothing,
+   * so a writer that is opened only to check the repository leaves no record.
    */
   const begin = async (node: string, signal: AbortSignal): Promise<OpenRepository> => {
     const found = await open(node, signal);

@@ -15,11 +15,11 @@ import { readWholeSnapshot } from './verify-snapshot.ts';
 export interface CopyInput {
   readonly source: SnapshotSource;
   readonly stack: string;
-  /** Reads the copies back, and replaces what is damaged. */
+  /** Whether to read the copied snapshots back, and replace those that are damaged. */
   readonly repair: boolean;
   readonly signal: AbortSignal;
   readonly onBytes?: OnBytes | undefined;
-  /** Reads all of a copy. Throws ARCHIVE_DAMAGED. */
+  /** Reads the whole copied snapshot of a payload, and throws ARCHIVE_DAMAGED if it is damaged. */
   readonly verify: (payload: NodePayload) => Promise<unknown>;
 }
 
@@ -84,7 +84,8 @@ async function copyTrees(
   await records.put('running', randomBytes(16).toString('hex'), stack);
   // Each snapshot counts as unneeded until a manifest names it, so that the next prune cleans up after a failed copy.
   for (const { restic } of payloads) await records.put('unneeded', restic.snapshot);
-  // Only restic knows how much has changed since an earlier copy, so the total is known for a stack's first one alone.
+  // Only restic knows how much has changed since an earlier snapshot, so the progress has a total only when the
+  // repository has no snapshot of this stack yet.
   const isFirst = !(await repository.listSnapshots(signal)).some(({ tags }) => tags.includes(formatStackTag(stack)));
   const totalBytes = isFirst ? payloads.reduce((sum, { blob }) => sum + blob.sizeBytes, 0) : null;
   const files = countPackBytes(options.files, (doneBytes) => onBytes?.(doneBytes, totalBytes));

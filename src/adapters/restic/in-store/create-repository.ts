@@ -29,7 +29,10 @@ export async function createRepository(
   await files.write('config', contents.get('config')!);
 }
 
-/** Sends only the data that `to` lacks. Returns how many bytes that was. An error names the side that has failed. */
+/**
+ * Copies snapshots from one repository to another, sending only the data that `to` lacks. Returns how many bytes that
+ * was. An error names the repository that has failed.
+ */
 export function copySnapshots(
   to: SessionOptions,
   from: RepositoryFiles,

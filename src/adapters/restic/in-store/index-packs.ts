@@ -9,8 +9,8 @@ import { openMemoryFiles } from './memory-files.ts';
 const INDEXED_PACK = /"id":"([0-9a-f]{64})","blobs"/g;
 
 /**
- * restic sees a repository with only the unindexed packs, so it reads and deletes nothing else. No backup may be
- * running. Throws REPOSITORY_LOCKED while someone else prunes the repository.
+ * Runs `restic repair index` on a view of the repository that has only the unindexed packs, so restic reads and deletes
+ * nothing else. No backup may be running. Throws REPOSITORY_LOCKED while someone else prunes the repository.
  */
 export async function indexLeftoverPacks(options: SessionOptions, signal: AbortSignal): Promise<void> {
   const key = await RepositoryKey.open(options.files);

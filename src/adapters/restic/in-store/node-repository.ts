@@ -81,7 +81,10 @@ export class NodeRepository {
     throw new Fault('LOCK_HELD', `timed out waiting for the prune of the restic repository ${this.#files.url}`);
   }
 
-  /** Like `share`, but first creates the repository, or mends what a crash or damage has left. */
+  /**
+   * Takes the shared lock for a writer. First it creates the repository if that is missing, or repairs what a crash or
+   * damage has left.
+   */
   async shareForWriting(signal: AbortSignal, model?: RepositoryFiles): Promise<HeldLock> {
     if (!(await this.exists())) await this.#create(model, signal);
     else if ((await this.#listUnindexedRuns()).length > 0 || (await this.records.read('flag', 'damaged')))
@@ -97,7 +100,10 @@ export class NodeRepository {
     return lock;
   }
 
-  /** Returns false, without running `work`, if the repository stays in use for `waitMs`. */
+  /**
+   * Runs `work` under the repository's exclusive lock. Returns false, without running `work`, if the repository stays
+   * in use for `waitMs`.
+   */
   async useAlone(
     waitMs: number,
     signal: AbortSignal | undefined,

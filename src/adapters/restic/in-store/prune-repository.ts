@@ -9,7 +9,7 @@ import type { NodeRepository } from './node-repository.ts';
 const WAIT_MS = 3_000;
 /** How long the data of an interrupted first backup is kept for the next attempt. */
 const PROGRESS_KEPT_MS = 14 * 86_400_000;
-/** With less free space than this, that data is deleted instead. */
+/** If the store has less free space than this, the data of an interrupted first backup is deleted instead of kept. */
 const FULL_STORE_BYTES = 1024 ** 3;
 
 export const formatRunTag = (run: string): string => `run=${run}`;
@@ -38,7 +38,8 @@ export async function pruneRepository(repository: NodeRepository, input: PruneIn
 async function pruneAlone(repository: NodeRepository, session: StoreSession, input: PruneInput): Promise<number> {
   const { records } = repository;
   const { restic, files, signal } = session;
-  // No run is active, because each holds the shared lock until its manifest is stored.
+  // No backup or copy is running now, because each holds the shared lock until its manifest is stored. So a run that is
+  // still recorded as `running` was interrupted.
   const [interrupted, finished] = [await records.list('running'), await records.list('finished')];
   const unneeded = new Set(await records.list('unneeded'));
   const needed = await input.listReferenced();

@@ -20,7 +20,7 @@ import type { StoreSession } from '../store-session.ts';
 const ENTRY_START = '{"path":';
 const DOCUMENT_END = /\],"hits":\d+,"snapshot":"[0-9a-f]{64}"\}\]\s*$/;
 const MAX_ENTRY_LENGTH = 1024 * 1024;
-/** Enough for a folder of about 40,000 files. */
+/** The size limit for restic's listing of one folder. It is enough for about 40,000 files. */
 const MAX_FOLDER_LIST_BYTES = 16 * 1024 * 1024;
 
 const ENTRY_TYPES: ReadonlyMap<unknown, TarEntryType> = new Map([
@@ -77,7 +77,8 @@ export async function* listTree(session: StoreSession, snapshot: string, path: s
  * folder beside the path. Returns null in all other cases, which `restic find` then tells apart.
  */
 async function lookUpFile(session: StoreSession, snapshot: string, path: string): Promise<TreeEntry | null> {
-  // The list has special characters in names as escape sequences.
+  // restic's listing of a folder escapes special characters in names, so a path with a backslash is left to `restic
+  // find`.
   if (path === '' || path.includes('\\')) return null;
   const fullPath = toSnapshotPath(path);
   const chunks: Buffer[] = [];
@@ -104,10 +105,10 @@ export async function scanTree(
   path: string,
   visitor: EntryVisitor,
 ): Promise<void> {
-  // Each restic command first loads the index, so the one for the content starts beside the one for the listing.
+  // Each restic command first loads the index, so `restic dump` is started now, to load it while the listing runs.
   const dump = session.restic.dump(snapshot, session.signal, toSnapshotPath(path));
   const starting = dump.next();
-  // Its error counts only if the entry has content.
+  // An error of `restic dump` matters only if the entry has content, and `readContent` then throws it.
   starting.catch(() => {});
   async function* readContent(): AsyncGenerator<Buffer> {
     const first = await starting;

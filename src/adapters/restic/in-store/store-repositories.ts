@@ -1,6 +1,6 @@
-// The restic repositories inside one archive store, of which each node has its own, so that a node can neither read
-// nor spoil the backups of another. They have no password, because the store protects them as it does its blobs.
-// The folder of `archives.restic` is presented in the same way.
+// The restic repositories inside one archive store. Each node has its own, so that a node can neither read nor spoil
+// the backups of another. They have no password, because the store protects them as it does its other files. The same
+// class serves the repositories in the folder that `archives.restic` names.
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ export interface StoreRepositoriesOptions extends Omit<SessionOptions, 'files'> 
   /** The local directory of the records and locks. */
   readonly directory: string;
   readonly isRemote: boolean;
-  /** Throws to refuse a writer. */
+  /** Runs before a backup or a copy adds data to a repository, and throws to forbid that. */
   beforeAdding(signal: AbortSignal): Promise<void>;
   freeBytes(): Promise<number | null>;
   /** Set for the repositories in the folder of `archives.restic`. The password file is null if there is no such folder. */

@@ -10,7 +10,7 @@ import type { NodeRepository } from './node-repository.ts';
 /** A snapshot within both limits is always read in full. */
 const SMALL_BYTES = 256 * 1024 * 1024;
 const SMALL_ENTRIES = 5_000;
-/** A sample has this share of the snapshot's size, but at least the minimum. */
+/** A sampling check of a large snapshot reads this share of the snapshot's size, but at least MIN_SAMPLE_BYTES. */
 const SAMPLE_SHARE = 1 / 30;
 const MIN_SAMPLE_BYTES = 1024 ** 3;
 /** The most parts into which `restic check` can divide a repository. */
@@ -54,7 +54,8 @@ export async function verifySnapshot(
         await records.put('flag', 'sample', String(turn + 1));
         return { sizeBytes: partBytes, isSample: true };
       }
-      // The damage may be in another snapshot, which only reading this one can tell.
+      // `restic check` has failed, but the damage may be in another snapshot. The full read below tells whether this
+      // snapshot is affected.
       await records.put('flag', 'damaged');
     }
   }

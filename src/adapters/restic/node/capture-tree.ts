@@ -31,7 +31,8 @@ const VANISHED =
 /** What restic reports if a repair has dropped damaged data of the parent snapshot. It then reads the files again. */
 const PARENT_INCOMPLETE = /^tree \w+ is not known; |not found in the repository index; storing the file again$/;
 /**
- * Reading up to this much again is quicker than rewriting the parent snapshot without the files that may have changed.
+ * Files that may have changed unnoticed are normally removed from the parent snapshot, so that restic reads them again.
+ * If the other files are smaller than this in total, reading everything again is quicker than rewriting that snapshot.
  */
 const SMALL_BYTES = 32 * 1024 * 1024;
 /**
@@ -85,7 +86,7 @@ interface CaptureContext extends OpenCaptureOptions, CapturedPlace {
 
 interface Walk {
   readonly tree: string;
-  /** By the node's clock. */
+  /** When restic began to read the files, by the node's clock. */
   readonly startedAtMs: number;
   readonly endedAtMs: number;
   readonly readBytes: number;
@@ -93,9 +94,11 @@ interface Walk {
 
 class ResticCapture implements TreeCapture {
   readonly #context: CaptureContext;
-  /** The result of the last pass, or else of the last backup. */
+  /** The snapshot with which the next pass compares the files: that of the last pass, or else of the last backup. */
   #parent: Parent | null;
-  /** Null until a pass has succeeded, and again during the next one. */
+  /**
+   * The result of the last pass over the files. It is null until a pass has succeeded, and again during the next one.
+   */
   #last: { readonly scan: PlaceScan; readonly readBytes: number } | null = null;
   #removing: Promise<void> | null = null;
 
@@ -144,7 +147,7 @@ class ResticCapture implements TreeCapture {
     }
   }
 
-  /** Returns a path that changed during the pass, if it saw any. */
+  /** Runs restic over the volume or folder once. Returns a path that changed during this pass, if it saw any. */
   async #makePass(options: CopyTreeOptions): Promise<string | null> {
     const { helper, exclude, place } = this.#context;
     const { isDowntime, allowChanging, onChanged, onProgress } = options;

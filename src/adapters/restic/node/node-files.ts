@@ -12,7 +12,10 @@ import { MAX_SMALL_FILE_BYTES, type RepositoryKey } from '../repository-key.ts';
 import { copyKeyFiles, SpooledFiles } from './spooled-files.ts';
 import { UploadGuard } from './upload-guard.ts';
 
-/** restic has one snapshot to start from, one that it writes, and two locks while it renews one. */
+/**
+ * The most lock and snapshot files that a node may keep in this process's memory. restic needs one snapshot to start
+ * from, one that it writes, and two locks while it renews one.
+ */
 const MAX_PRIVATE_FILES = 8;
 const CONCURRENT_UPLOADS = 2;
 const STORED = /^(?:data|index)\//;
@@ -39,7 +42,9 @@ export class BackupFiles implements RepositoryFiles {
   readonly #key: RepositoryKey;
   /** Checks what the node uploads. Null for a node on this host, which could change the store directly anyway. */
   readonly #guard: UploadGuard | null;
-  /** Has the files that never reach the store, and those that have not reached it yet. */
+  /**
+   * Holds the repository files that never reach the store, such as locks, and the uploads that have not reached it yet.
+   */
   readonly #local = new SpooledFiles();
   readonly #indexSizes: Map<string, number>;
   readonly #packSizes = new Map<string, number>();
@@ -77,13 +82,19 @@ export class BackupFiles implements RepositoryFiles {
     return local ?? (STORED.test(path) ? await this.#store.read(path, fromByte, maxBytes) : null);
   }
 
-  /** A backup never lists the packs. */
+  /**
+   * Lists a folder of the repository without asking the store. The list of packs is incomplete, which is harmless
+   * because `restic backup` never asks for it.
+   */
   async list(folder: string): Promise<Listing> {
     if (folder !== 'index/') return await this.#local.list(folder);
     return [...this.#indexSizes].map(([name, sizeBytes]) => ({ name, sizeBytes }));
   }
 
-  /** The caller has checked that the file's name is the digest of its bytes, so a stored file can only be repeated. */
+  /**
+   * Accepts a file from the node. The caller has checked that the file's name is the digest of its bytes, so an
+   * existing file can only be overwritten with the same content.
+   */
   async write(path: string, bytes: Uint8Array): Promise<void> {
     if (PRIVATE.test(path)) return await this.#writePrivate(path, bytes);
     if (!STORED.test(path)) return await refuse(this, 'write', path);
@@ -106,7 +117,7 @@ export class BackupFiles implements RepositoryFiles {
     this.#onOverflow = onOverflow;
   }
 
-  /** Stores what was held back. */
+  /** Sends the packs and indexes that `holdUploads` has kept on the local disk to the store. */
   upload(signal?: AbortSignal, onProgress?: (doneBytes: number, totalBytes: number) => void): Promise<void> {
     return this.#uploading.run(async () => {
       const [packs, indexes] = [await this.#local.list('data/'), await this.#local.list('index/')];
@@ -158,7 +169,7 @@ export class BackupFiles implements RepositoryFiles {
     return [...(await list('locks/')), ...(await list('snapshots/'))];
   }
 
-  /** Returns false if the file must go to the store now. */
+  /** Keeps a file on the local disk for a later upload. Returns false if the file must go to the store now. */
   async #hold(path: string, bytes: Uint8Array): Promise<boolean> {
     if (this.#onOverflow === null) return false;
     try {

@@ -18,7 +18,10 @@ export interface Parent {
   readonly tree: string;
   /** When every file was last read, by this host's clock. */
   readonly readAtMs: number;
-  /** Set if the data was in use during the pass. A file whose ctime lies in the period may differ from its copy. */
+  /**
+   * Set if the data was in use while restic read it. A file whose ctime lies in this period may differ from its version
+   * in the snapshot.
+   */
   readonly inUse: Period | null;
 }
 
@@ -43,7 +46,10 @@ export function findParent(snapshots: readonly SnapshotFile[], place: string): P
   return { tree: newest.tree, readAtMs, inUse: fromMs === undefined || toMs === undefined ? null : { fromMs, toMs } };
 }
 
-/** A full read finds the changes that left no trace in the metadata, such as those to a disk that was offline. */
+/**
+ * Whether this backup should read every file again. That finds the changes that left no trace in the metadata, such as
+ * edits to a disk that was offline.
+ */
 export function isFullReadDue({ readAtMs }: Parent, place: string, nowMs: number): boolean {
   const days = FULL_READ_DAYS.min + (Number.parseInt(sha256Hex(place).slice(0, 4), 16) % FULL_READ_DAYS.spread);
   return Math.abs(nowMs - readAtMs) > days * DAY_MS;

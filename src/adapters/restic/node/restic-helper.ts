@@ -1,6 +1,6 @@
-// Runs restic in a helper container that has one volume or folder mounted and no network. restic starts a relay in
-// place of rclone, and speaks its REST protocol through the relay and the command's own streams to this process.
-// On this host it uses a socket instead.
+// Runs restic in a helper container that has one volume or folder mounted and no network. restic reaches its repository
+// through this process: in place of rclone it starts a small relay script, which carries restic's REST protocol over
+// the command's standard input and output. A helper on this host uses a Unix socket instead.
 import { Duplex } from 'node:stream';
 import { Fault } from '../../../core/fault.ts';
 import { getAt, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
@@ -26,8 +26,9 @@ const START_SCRIPT = 'exec restic "$@" 3<&0 4>&1 </dev/null >&2';
  */
 const RELAY_SCRIPT = 'cat <&3 4>&- 2>/dev/null & exec cat >&4';
 /**
- * The cache lasts for the passes of one backup. Each connection holds a pack in memory, here and on the node. restic
- * would collect garbage twice as often as Go does by default, which takes a tenth of its time on many small files.
+ * The start of every restic command in the helper. Its cache lasts for the passes of one backup. The connections are
+ * limited because each holds a pack in memory, here and on the node. GOGC restores Go's default: restic would collect
+ * garbage twice as often, which takes a tenth of its time on many small files.
  */
 const RESTIC_COMMAND = [
   ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2', 'GOGC=100'],
@@ -82,7 +83,7 @@ interface Mount {
 interface Started {
   readonly session: DataSession;
   readonly socketFolder: SocketFolder | null;
-  /** Whether the container can reach a socket in that folder. */
+  /** Whether the container can reach a Unix socket in `socketFolder`. */
   readonly hasSocket: boolean;
 }
 
@@ -135,7 +136,7 @@ function ignoreMountRefusal(error: unknown): null {
 }
 
 export class ResticHelper {
-  /** For example `the volume data`. */
+  /** Names the mounted volume or folder in messages, for example "the volume data". */
   readonly displayName: string;
   readonly #session: DataSession;
   #socketFolder: SocketFolder | null;
@@ -328,7 +329,10 @@ class ResticOutput {
   }
 }
 
-/** Errors of the connection are left out, because the program's exit reports them. */
+/**
+ * Joins the input and output of the helper's command into one stream. Errors of that stream are ignored, because the
+ * command's exit reports them.
+ */
 function joinStreams({ stdin, stdout }: HelperProcess): Duplex {
   const joined = new Duplex({
     read: () => void stdout.resume(),

@@ -36,7 +36,9 @@ export interface PlaceScan {
   firstDevice: string | null;
   readonly sockets: string[];
   readonly owners: { readonly uid: Set<number>; readonly gid: Set<number> };
-  /** A hash of the sizes and ctimes of all entries except folders. Two scans differ in it if a file has changed. */
+  /**
+   * A hash of the sizes and ctimes of all entries except folders. It differs between two scans if a file has changed.
+   */
   digest: string;
 }
 
@@ -46,7 +48,10 @@ export interface ScanOptions extends RunOptions {
   readonly changed?: (Period & { onFile(path: string, sizeBytes: number): void }) | null;
 }
 
-/** Returns null if restic might leave out other paths than tar does. */
+/**
+ * Translates the globs of `backup.exclude` into restic's `--exclude` flags. Returns null if restic might leave out
+ * other paths than tar does.
+ */
 export function toResticExcludes(globs: readonly string[]): readonly string[] | null {
   if (!globs.every((glob) => PORTABLE_GLOB.test(glob))) return null;
   // In restic, two stars match any number of folders.

@@ -35,7 +35,7 @@ export class SpooledFiles implements RepositoryFiles {
     this.#files.set(path, { sizeBytes: bytes.length, ...content });
   }
 
-  /** The space is freed only by `close`. */
+  /** Forgets the file. Its space in the temporary file is freed only by `close`. */
   async remove(path: string): Promise<void> {
     this.#files.delete(path);
   }

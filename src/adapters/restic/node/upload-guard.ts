@@ -8,7 +8,10 @@ import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import type { RepositoryKey } from '../repository-key.ts';
 
-/** This many hex digits of an ID fit into a number. A chance match only costs the check of one blob. */
+/**
+ * How many hex digits of a blob's ID are kept, so that the prefix fits into a number. If two prefixes match by chance,
+ * that only costs the check of one blob.
+ */
 const PREFIX_DIGITS = 13;
 const QUOTED_ID = new RegExp(`"([0-9a-f]{${PREFIX_DIGITS}})[0-9a-f]{${64 - PREFIX_DIGITS}}"`, 'g');
 const BLOB_FIELDS = ['id', 'type', 'offset', 'length', 'uncompressed_length'];
@@ -38,7 +41,10 @@ export class UploadGuard {
     this.#olderIndexes = olderIndexes;
   }
 
-  /** `packSizes` has the packs that this backup has stored. Throws ARCHIVE_DENIED. */
+  /**
+   * Throws ARCHIVE_DENIED if an index from the node is malformed or false. `packSizes` has the packs that this backup
+   * has stored, which are the only ones that the index may describe.
+   */
   async checkIndex(index: Uint8Array, packSizes: ReadonlyMap<string, number>): Promise<void> {
     const blobs = parseIndex(this.#key.unseal(index) ?? '', packSizes);
     if (blobs === null)
@@ -48,7 +54,7 @@ export class UploadGuard {
     );
   }
 
-  /** Throws ARCHIVE_DENIED. */
+  /** Throws ARCHIVE_DENIED if a pack from the node is malformed, or has other data under the ID of a stored blob. */
   async checkPack(pack: Uint8Array): Promise<void> {
     const blobs = parsePackHeader(Buffer.from(pack.buffer, pack.byteOffset, pack.length), this.#key);
     if (blobs === null) throw this.#refusedFault('a pack is malformed');
@@ -120,7 +126,10 @@ function parsePackHeader(pack: Buffer, key: RepositoryKey): readonly PackedBlob[
   return offset === headerStart ? blobs : null;
 }
 
-/** Accepts only what restic writes, because Go would read a repeated or differently spelled field in its own way. */
+/**
+ * Parses a restic index, or returns null. It accepts only the exact JSON that restic writes, because restic's Go parser
+ * would read a repeated or differently spelled field in another way than this one.
+ */
 function parseIndex(text: string, packSizes: ReadonlyMap<string, number>): readonly IndexedBlob[] | null {
   const index = parseJsonMap(text);
   if (!hasOnly(index, ['packs']) || JSON.stringify(index) !== text.trimEnd() || !Array.isArray(index['packs']))
