@@ -41,7 +41,10 @@ export interface PlanResult {
   readonly stacks: readonly PlannedStack[];
   /** The nodes that could not be observed, each with its declared and undeclared stacks. */
   readonly unreachable: Readonly<Record<string, FaultSummary & { readonly stacks: readonly string[] }>>;
-  /** The stacks that git suspends and that were never deployed. Their errors fail nothing. Absent if there are none. */
+  /**
+   * The stacks that git suspends and that were never deployed. Their errors do not fail the plan. Absent if there are
+   * none.
+   */
   readonly dormant?: readonly string[];
   readonly interrupted: Readonly<Record<string, readonly string[]>>;
   readonly uninstall: readonly string[];
@@ -54,7 +57,7 @@ export interface PlanResult {
   readonly pruneDigest: string;
   readonly refused: FaultSummary | null;
   readonly diagnostics: readonly Diagnostic[];
-  /** Says for each stack to deploy or uninstall that its window is closed. Absent if all are open. */
+  /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
   readonly closedWindows?: Readonly<Record<string, string>>;
   /** The risks and changed settings of each stack that has any. Absent if there are none. */
   readonly reviews?: Readonly<Record<string, StackReview>>;

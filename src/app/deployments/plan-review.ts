@@ -1,4 +1,5 @@
-// Adds to a plan what changes besides containers, and its risks. It makes no engine call for a stack that is in sync.
+// Adds a review of each stack to a plan: the settings that change, such as backups and hooks, and the risks of the
+// deploy. It makes no engine call for a stack that is in sync.
 import { Fault } from '../../core/fault.ts';
 import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
@@ -33,7 +34,10 @@ export async function addReviews(ctx: OperationContext, view: PlanView): Promise
   return { ...view, reviews: reviews.filter(({ risks, settings }) => risks.length + settings.length > 0) };
 }
 
-/** An earlier commit may be lost, as after a force push. The plan then has less to compare with. */
+/**
+ * Loads the fleet at an earlier commit, or returns null if that commit is lost, as after a force push. The plan then
+ * has less to compare with.
+ */
 const readRevision = async (ctx: OperationContext, commit: string | null | undefined): Promise<FleetSnapshot | null> =>
   commit ? ctx.reader.read(commit).catch(ignoreUnresolvable) : null;
 
@@ -87,7 +91,10 @@ async function reviewStack(
   return { settings, risks };
 }
 
-/** If the deployed revision cannot be resolved any more, all access counts as new. */
+/**
+ * Lists the access to the host that the stack gains with this deploy. If the deployed revision cannot be resolved any
+ * more, all of its access counts as new.
+ */
 async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): Promise<readonly Risk[]> {
   const { name, applied, resolved } = evaluated;
   const { deps } = ctx.forStack(evaluated.stack);
@@ -97,7 +104,8 @@ async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): 
   const stack = snapshot?.fleet.stacks.get(name);
   if (!snapshot || !stack) return listAccessRisks([], access);
   const listDeployedAccess = async (): Promise<readonly string[]> => {
-    // The stored result must stay that of the planned revision.
+    // The deployed revision is resolved on a scratch copy of the state, so that it does not overwrite the stored result
+    // of the planned revision.
     const resolver = new Resolver({ ...deps, ...deps.state.openScratchCopy() });
     const old = await resolver.resolve(stack, snapshot, undefined, { allowBlocked: true });
     return listAccess(deps.settings, { stack, snapshot, desired: old.desired, modelText: await old.modelText() });

@@ -46,11 +46,14 @@ export interface PlanView extends SelectedWork {
   readonly rejection: Fault | null;
   /** The error of each node that could not be observed. Its stacks are neither deployed nor pruned. */
   readonly unreachable: ReadonlyMap<string, Fault>;
-  /** The declared and undeclared stacks on those nodes. */
+  /** The declared and undeclared stacks on the unreachable nodes. */
   readonly unknown: readonly string[];
-  /** The stacks that git suspends and that were never deployed, unless they were named. Their errors fail nothing. */
+  /**
+   * The stacks that git suspends and that were never deployed, unless the command names them. Their errors do not fail
+   * the plan.
+   */
   readonly dormant: readonly string[];
-  /** The plan was made with `acceptsLoss` for its named stacks. */
+  /** Whether the named stacks may be taken over even if they lose settings of their running containers. */
   readonly acceptsLoss: boolean;
   readonly layers: readonly (readonly string[])[];
   /** The hook phases that each stack's deploy or uninstall will run. */
@@ -64,7 +67,7 @@ export interface PlanView extends SelectedWork {
   readonly handovers: readonly Handover[];
   /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
-  /** Says for each stack to deploy or uninstall that its window is closed. Absent if all are open. */
+  /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
   readonly closedWindows?: Readonly<Record<string, string>>;
   /** The stacks with risks or changed settings. Only `addReviews` sets it. */
   readonly reviews?: readonly NamedReview[];
@@ -116,7 +119,7 @@ export async function createPlan(
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
   if (node !== undefined) assertNodeKnown(ctx, node, declared, stacks);
   const inventory = listInventory(ctx.deps);
-  // A copy such as an opened backup was never in git, and its own process removes it.
+  // A temporary stack, such as an opened backup, is not pruned: it was never in git, and its own process removes it.
   const prunable = stacks.length > 0 ? [] : inventory.filter((applied) => !isTemporaryStack(ctx.deps.state, applied));
   const fleetPrunePlan = planPrune(snapshot.fleet, prunable, ctx.deps.settings.pruneLimit);
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
@@ -128,7 +131,7 @@ export async function createPlan(
     outgoing: {
       pruned: prune ? listUnguarded(selectedPrunePlan) : [],
       undeclared: listUndeclared(snapshot.fleet, inventory),
-      // Only naming a stack says that its data may be left behind.
+      // `--without-data` lets a stack leave its data behind only if the command names that stack.
       startsEmpty: withoutData ? stacks : [],
       acceptsLoss: acceptsLoss ? stacks : [],
     },

@@ -58,7 +58,8 @@ export async function confirmPrune(
   { stop, signal }: Call,
 ): Promise<Detailed<PruneResult, ReadonlyMap<string, Fault>>> {
   const { removed, failures } = await pruneStacks(ctx, digest, stop, signal, stacks);
-  // A new stack may be waiting for a name, a port or the removal of its former self.
+  // The controller is woken, because a new stack may be waiting for a name or a port of a pruned stack, or for its own
+  // earlier deployment to be removed.
   if (removed.length > 0) await notifyController(ctx, '');
   return {
     result: { removed, failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })) },

@@ -82,7 +82,8 @@ export async function pruneStacks(
       'PLAN_STALE',
       `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
     );
-  // Confirming a list does not say that a renamed stack may start on empty data. Only naming the stack does.
+  // A stack that looks renamed is not pruned, because it would start on empty data under its new name. Confirming the
+  // list does not allow that; only naming the stack does.
   const unreachable = new Map<string, Fault>();
   const renames = names.length > 0 ? [] : await listBlockedRenames(ctx, revision, prunePlan, unreachable);
   const orphaned = prunePlan.removable.filter(
@@ -121,7 +122,10 @@ export async function pruneStacks(
   };
 }
 
-/** Adds the nodes that it could not check to `unreachable`. */
+/**
+ * Lists the stacks to prune that seem to be renamed to a new stack which cannot be deployed. The nodes that could not
+ * be checked are added to `unreachable`.
+ */
 async function listBlockedRenames(
   ctx: OperationContext,
   revision: string,

@@ -35,7 +35,7 @@ export type ReconcileNowResult =
       readonly revision: string;
       readonly ready: readonly string[];
       readonly notReady: readonly string[];
-      /** Those of `notReady` that have failed. Absent if there are none. */
+      /** The stacks in `notReady` that have failed. Absent if there are none. */
       readonly failures?: readonly { readonly stack: string; readonly cause: string }[];
     }
   | { readonly by: 'this process'; readonly revision: string; readonly runs: readonly RunRecord[] };
@@ -49,7 +49,10 @@ export interface LocalReconcile {
 
 type ReconcileCall = Omit<ConfirmedCall<PlanView>, 'confirm'>;
 
-/** The details are null if a controller does the work. */
+/**
+ * Triggers the running controller, in which case the reply's `details` are null. Without a controller, it reconciles
+ * once in this process.
+ */
 export async function reconcileNow(
   ctx: OperationContext,
   input: ReconcileInput,

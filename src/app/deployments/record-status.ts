@@ -54,13 +54,17 @@ async function updateIdleOnNode(
 ): Promise<void> {
   const index = await ctx.observer.observe(stacks.map(({ name }) => name));
   for (const planned of stacks) {
-    // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
+    // A stack whose secrets are still to be generated keeps its planned state. Evaluating it again would also resolve
+    // it again, and the vault might refuse that.
     const evaluated = planned.resolved.unminted.length > 0 ? planned : await ctx.evaluator.reevaluate(planned, index);
     updateStatus(ctx, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, view));
   }
 }
 
-/** A node that is lost during the run makes its own stacks unknown, and must not end the run for the other nodes. */
+/**
+ * Awaits `observing`. If the node was lost, it marks the status of its stacks as unknown and returns null, so that the
+ * run goes on for the other nodes.
+ */
 async function orMarkUnknown<T>(
   ctx: OperationContext,
   stacks: readonly EvaluatedStack[],

@@ -31,14 +31,17 @@ export interface RollbackInput extends StackInput {
 }
 
 export interface RollbackPlan extends StackInput {
-  /** The last change to the stack in the revision that the rollback leaves. */
+  /** The last commit that changed the stack, as of the revision that is being rolled back. */
   readonly from: CommitSummary;
   readonly to: CommitSummary;
-  /** The last change to the stack up to `to`, which may itself be about something else. */
+  /** The last commit up to `to` that changed the stack. The commit `to` itself may concern something else. */
   readonly toChange: CommitSummary;
   /** True if `from` was never deployed successfully, so the target is the applied revision. */
   readonly isUndeployed: boolean;
-  /** The rollback leaves newer images of the same names, which are skipped until the stack is resumed. */
+  /**
+   * Whether the rollback replaces newer images of the same names. Those images are then skipped until the stack is
+   * resumed.
+   */
   readonly replacesImages: boolean;
   readonly diff: StackDiff;
   readonly hooks: readonly HookPreview[];
@@ -46,9 +49,12 @@ export interface RollbackPlan extends StackInput {
   readonly hold: Hold | null;
   /** Set if the rollback replaces the version that a restore brought back, and ends that restore's hold. */
   readonly replacesRestore?: true;
-  /** Set if the target is already deployed, so that the rollback only keeps git's version out. */
+  /**
+   * Set if the target commit is already deployed, so that the rollback only keeps the newer version in git from being
+   * deployed.
+   */
   readonly isInPlace?: true;
-  /** Set if the stack's last rollback is held, which makes this one held too. */
+  /** Set if the stack's last rollback lasts until the stack is resumed, which then applies to this one too. */
   readonly staysHeld?: true;
   /** Says that the stack's deploy window is closed. The rollback goes ahead all the same. */
   readonly closedWindow?: string;
@@ -76,7 +82,7 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   if (evaluation.kind === 'refused') throw evaluation.fault;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
 
-  // A force push may have removed the deployed commit.
+  // A commit that cannot be read is described by its ID alone. A force push may have removed the deployed commit.
   const orBare = (id: string, commit: CommitSummary | null) => commit ?? { id, subject: '', author: '', url: null };
   const describeChange = async (id: string) => orBare(id, await findLastChange(ctx, newest.fleet, stack, id));
   const target = evaluation.snapshot.revision.commit;
@@ -120,8 +126,9 @@ export async function revalidateRollback(
 const REPLACING_REPAIRS: readonly string[] = ['create', 'recreate', 'remove'];
 
 /**
- * Leaves out which containers happen to run, or the plan of a crashing stack would never last until it is confirmed.
- * Commits that do not touch the stack do not count either.
+ * Computes the digest by which a confirmation refers to a rollback's plan. It leaves out which containers happen to
+ * run, or the plan of a crashing stack would be stale before anyone could confirm it. Commits that do not touch the
+ * stack do not count either.
  */
 function digestRollback(target: EvaluatedStack, newest: FleetSnapshot): string {
   const { name, snapshot, resolved, images, applied, diff } = target;

@@ -59,7 +59,10 @@ export async function rollBackStack(
   };
 }
 
-/** A commit that was pushed and not fetched yet would end the rollback at once. Returns whether the fetch worked. */
+/**
+ * Fetches before a rollback, because a commit that was pushed but not yet fetched would end the rollback at once.
+ * Returns whether the fetch worked.
+ */
 async function tryFetch({ deps: { source } }: OperationContext, { note, stop }: Call): Promise<boolean> {
   const timeout = AbortSignal.timeout(FETCH_TIMEOUT_MS);
   try {

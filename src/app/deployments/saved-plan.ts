@@ -17,7 +17,10 @@ export interface SavedPlan {
   /** The digest of the list of stacks to uninstall. */
   readonly prune: string;
   readonly madeAtMs: number;
-  /** Only explains why the plan is stale. Absent in plans of version 0.1.0. */
+  /**
+   * What the plan was based on. It is used only to explain why the plan is stale, and is absent in plans of version
+   * 0.1.0.
+   */
   readonly basis?: PlanBasis;
 }
 

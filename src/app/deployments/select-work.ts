@@ -42,7 +42,8 @@ export function selectWork(
     if (decision.kind === 'wait') waiting.set(evaluation.name, decision.outcome);
     else if (decision.kind !== 'skip') due.push(evaluation);
   }
-  // A new version must not overtake its dependency's. The loop also visits the entries that it adds.
+  // A stack's update also waits if a stack that it depends on is waiting. The loop visits the entries that it adds, so
+  // this covers indirect dependencies.
   for (const provider of waiting.keys())
     for (const { name, diff, dependencies } of due)
       if (diff.situation !== 'drift' && listRequiredStacks(dependencies).includes(provider))
@@ -50,7 +51,10 @@ export function selectWork(
   return { work: due.filter(({ name }) => !waiting.has(name)), waiting };
 }
 
-/** `withoutData` ignores the pending restores of new stacks. */
+/**
+ * Returns the hold of each stack that must not be deployed now. With `withoutData`, a new stack is not held for its
+ * pending restore.
+ */
 export async function findHolds(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],

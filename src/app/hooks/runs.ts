@@ -46,7 +46,10 @@ export interface HookActionProgress {
   /** For a running action, the time so far. */
   readonly durationMs: number;
   readonly log: string;
-  /** True if `log` has only the last lines, because the phase has run again since, or ran on a copy. */
+  /**
+   * True if `log` has only the last lines, because the phase has run again since, or ran in a temporary stack such as a
+   * rehearsal's.
+   */
   readonly isTailOnly: boolean;
 }
 
@@ -93,7 +96,10 @@ export async function listHookRuns(ctx: OperationContext, { stack }: StackInput)
   return runs.map(({ summary }) => summary);
 }
 
-/** The kind of an action that an older version recorded is unknown. It affects the chart only for an `if`. */
+/**
+ * Reconstructs the list of actions for a run that an older Windlass recorded without one. Each action is assumed to be
+ * a job, because the kind affects the chart only for an `if`.
+ */
 const outlineOldRecord = ({ actions, outcome }: HookRecord): readonly ActionOutline[] =>
   actions.map(({ name, result }, index) => ({
     id: String(index + 1),
@@ -122,7 +128,8 @@ export async function getHookRun(
     const ended = record.outline ? record.actions.find((action) => action.id === id) : record.actions[index];
     if (ended) {
       const { result, branch = null, message, tries, durationMs, tail } = ended;
-      // A backup records its hooks only when it ends.
+      // The stored log is used only if it contains this action's last lines. It may belong to a later run that is not
+      // in the history yet, because a backup records its hooks only when it ends.
       const isOwnLog = log !== undefined && tail.every((line) => log.includes(line));
       const output = { log: isOwnLog ? log : tail.join('\n'), isTailOnly: !isOwnLog && tail.length > 0 };
       return { ...identity, result, branch, message, tries, durationMs, ...output };

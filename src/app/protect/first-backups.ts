@@ -18,7 +18,7 @@ export interface FirstBackup {
   readonly stack: string;
   /** The services that the backup stops or pauses. */
   readonly stops: readonly string[];
-  /** Whether they are stopped only if their data keeps changing. */
+  /** Whether the services in `stops` are stopped only if their data keeps changing. */
   readonly isStopAvoidable: boolean;
   readonly hasDrill: boolean;
 }

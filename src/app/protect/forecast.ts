@@ -13,13 +13,16 @@ import { countArchives, type Run } from './survey-stacks.ts';
 export interface HeldPlace {
   readonly place: Place;
   readonly action: PlaceReport['action'];
-  /** Without the mounts inside it that are counted by themselves, and the parts that are left out. */
+  /**
+   * The size of the volume or folder, without the mounts inside it, which are counted separately, and without the
+   * subfolders that the backup leaves out.
+   */
   readonly sizeBytes: number;
 }
 
 export interface ForecastInput {
   readonly stack: string;
-  /** With the fleet's defaults, if the stack inherits them. */
+  /** The stack's backup settings, merged with the fleet's defaults if the stack inherits them. */
   readonly settings: BackupConfig;
   readonly held: readonly HeldPlace[];
   /** The services that the backup may stop, with true for those that have `quiesce: auto`. */
@@ -47,7 +50,10 @@ export async function forecastBackups(run: Run, { stack, settings, held, service
   };
 }
 
-/** An unreadable archive only makes the estimate that of a first backup. */
+/**
+ * Returns the payloads of the stack's last backup. If that archive is unreadable, the list is empty and the forecast is
+ * that of a first backup.
+ */
 async function readLastPayloads({ ctx, archives }: Run, stack: string): Promise<readonly PayloadRecord[]> {
   const last = archives.find(
     (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',

@@ -32,7 +32,7 @@ export interface FileSurvey {
   readonly hasArchives: boolean;
   readonly hasSettingsFile: boolean;
   readonly hasRestic: boolean;
-  /** What the checkout's fleet.yaml sets. */
+  /** Whether the checkout's fleet.yaml sets `defaults.safeUpdates`. */
   readonly setsSafeUpdates: boolean;
   readonly backupDefaults: BackupConfig | undefined;
 }
@@ -129,7 +129,10 @@ export function proposeSettings(survey: FileSurvey): Proposal {
 const explainOmission = (kind: DataKind, owner: string | undefined): string =>
   owner === undefined && isDispensable(kind) ? `it looks like ${DISPENSABLE[kind]}` : `it belongs to ${owner}`;
 
-/** Excludes subfolders only from a place that no backup has held so far. */
+/**
+ * Proposes the subfolders to leave out of backups. They are excluded only from a volume or folder that no backup has
+ * held so far. For any other, the exclusion is only suggested.
+ */
 function proposeParts(
   held: readonly Place[],
   context: PlaceContext,

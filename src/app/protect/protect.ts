@@ -60,7 +60,7 @@ export async function proposeProtection(
   const backend = requireArchiveTools(ctx.deps).archives;
   const { store } = backend;
   const archives = await store.list();
-  // The copies of a stack on several nodes share one settings file, so selecting one of them selects all.
+  // A stack that runs on several nodes has one settings file, so selecting it on one node selects it on all.
   const groups = [
     ...Map.groupBy(names, (name) =>
       declared.has(name) ? locateStackFile(checkout, declared.get(name)!) : name,
@@ -103,7 +103,8 @@ export async function proposeProtection(
   const proposed = await forEachFile(sharePlaces(surveyed, bystanders), listCopies, (survey) =>
     proposeFile(run, survey),
   );
-  // A default would also give backups to the stacks that were not selected, and stop their services.
+  // Defaults for fleet.yaml are proposed only if no stacks are named, because they would also give backups to the other
+  // stacks, and so stop their services.
   const fleet = selected.length > 0 ? { files: [], suggestions: [] } : proposeDefaults(run, declared, proposed);
   const stacks = proposed.flatMap(({ reports }) => reports).filter(({ places }) => places.length > 0);
   const files = [

@@ -1,4 +1,5 @@
-// Describes the backup that the proposed settings give. It asks the backup's own planner, so it promises nothing else.
+// Describes the backup that a stack would get with the settings that `windlass protect` proposes. It uses the same
+// planner as a real backup, so the report matches what a backup would do.
 import { type DeclaredDatabase, listDatabases } from '../../core/databases/declared.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
@@ -20,7 +21,10 @@ import type { FileSurvey, Proposal, Survey } from './propose-settings.ts';
 import type { Server } from './survey-servers.ts';
 import type { Run } from './survey-stacks.ts';
 
-/** `document` has the proposed settings. */
+/**
+ * Reports what a backup would do with each volume and folder. `document` is the stack's file with the proposed
+ * settings.
+ */
 export async function reportStack(
   run: Run,
   { declared, places, servers }: Survey,
@@ -101,7 +105,8 @@ export async function reportStack(
       .filter(({ source }) => isStrictlyWithin(place.source, source))
       .toSorted((a, b) => b.source.length - a.source.length)[0];
   const stopped = rows.some(isBackedUp) ? stops : [];
-  // A folder's size includes the mounts inside it, each of which has its own fate and kind.
+  // A folder's size includes the mounts inside it. They are subtracted, because each is classified and backed up
+  // separately.
   const held = places.flatMap((place, index) => {
     const row = rows[index]!;
     const inner = rows.filter((_, other) => findParent(places[other]!) === place);

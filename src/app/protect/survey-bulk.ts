@@ -5,7 +5,7 @@ import type { BulkFolder } from '../../core/protect/decide-place.ts';
 import { isLarge } from '../../core/protect/subfolders.ts';
 import { type FolderReader, sampleFiles } from './survey-contents.ts';
 
-/** Deep enough for `wp-content/uploads`. */
+/** How many levels of subfolders are searched for uploads. Two are enough for `wp-content/uploads`. */
 const MAX_DEPTH = 2;
 const MAX_SUBFOLDERS = 30;
 const MAX_LISTED_ENTRIES = 1_000;

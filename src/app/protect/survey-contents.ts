@@ -8,7 +8,10 @@ import type { HostPaths } from '../../ports/host-files.ts';
 
 const MAX_SAMPLED_ENTRIES = 500;
 const MAX_LISTED_ENTRIES = 5_000;
-/** A setting lists at most this many paths. A folder with more subfolders is a list of titles. */
+/**
+ * The most paths that a proposed setting lists. A folder with more subfolders is taken to have one for each title, such
+ * as each film.
+ */
 export const MAX_PARTS = 100;
 const MAX_DEPTH = 3;
 
@@ -18,11 +21,11 @@ export interface FolderReader {
   measure(folder: string): Promise<number | null>;
 }
 
-/** What a folder holds that is not all of one kind. */
+/** Describes a folder that holds both replaceable media and other data. */
 export interface Mixture {
-  /** The subfolders that can be left out. */
+  /** The subfolders that backups can leave out. */
   readonly parts: readonly Part[];
-  /** The names of the subfolders and files that cannot. */
+  /** The names of the subfolders and files that backups must keep. */
   readonly kept: readonly string[];
 }
 
@@ -38,7 +41,8 @@ export async function sampleFiles(paths: HostPaths, folder: string): Promise<rea
 }
 
 /**
- * `kind` is null for a general folder such as `media`, which may hold anything. Returns null if all of it is a library.
+ * Sorts a folder's entries into replaceable media and data to keep, and returns null if all of it is replaceable.
+ * `kind` is null for a general folder such as `media`, which may hold anything.
  */
 export async function surveyMixture(
   reader: FolderReader,
@@ -87,7 +91,8 @@ async function sortEntries(
     const sample = await sampleFiles(reader.paths, join(root, path));
     const kind = classifySubfolder(name, sample);
     if (kind !== 'folders' && !isDispensable(kind)) {
-      // An empty folder with an unknown name is no reason to back a library up.
+      // An empty folder with an unknown name does not count as data to keep, so it does not cause a media library to be
+      // backed up.
       if (sample.length > 0 || findNamedKind(name) !== null) entries.kept.push(path);
       continue;
     }

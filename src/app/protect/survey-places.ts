@@ -34,11 +34,17 @@ import { surveyBulk } from './survey-bulk.ts';
 import { type FolderReader, type Mixture, sampleFiles, surveyMixture } from './survey-contents.ts';
 
 const MEASURE_TIMEOUT_MS = 60_000;
-/** The shorter limit for data that will be left out. Its size decides little, and measuring it can take hours. */
+/**
+ * The shorter time limit for measuring data that backups will leave out. Its size decides little, and measuring it can
+ * take hours.
+ */
 const GLANCE_TIMEOUT_MS = 10_000;
 /** Matches the volume drivers and FUSE file systems that store data remotely, unlike a local pool such as mergerfs. */
 const REMOTE_STORAGE = /nfs|cifs|sshfs|rclone|s3fs|gluster|davfs/;
-/** The file systems on which `quiesce: auto` trusts a scan. */
+/**
+ * The file systems whose timestamps reliably show changes, so that `quiesce: auto` can tell from a scan that files held
+ * still.
+ */
 const SHOWS_CHANGES = /^(?:ext[234]|xfs|btrfs|f2fs)$/;
 
 export interface SurveyInput {
@@ -75,7 +81,7 @@ export const readSigns = (model: ComposeProject, { location, mounts }: DataLocat
   uses: mounts.map((mount) => ({ ...mount, image: model.services[mount.service]?.image ?? '' })),
 });
 
-/** The links in the result are not resolved yet. */
+/** Returns where a volume or host path is on its node. Symlinks in the result are not resolved yet. */
 export function locateData({ capture }: NextBackup, { source }: DataLocation, node: string): Location {
   if (source.startsWith('/')) return { kind: 'path', node, path: source };
   const facts = capture.volumes.find(({ name }) => name === source)?.facts;
@@ -88,7 +94,7 @@ function mayHoldData({ model }: SurveyInput, { type, source, mounts, verdict, ca
   // A path in the project holds data only if a service can write to it. Otherwise git has its content.
   if (type === 'project-path') return isWritable && capture?.services.length !== 0;
   if (isWritable || verdict?.status !== 'uncovered') return true;
-  // An archive would hold a secret's file unencrypted.
+  // The file of a Compose secret does not count as data, because an archive would hold it unencrypted.
   const files = mounts.flatMap(({ service }) => listServiceFiles(model, service));
   return (
     !isSystemFolder(source) && !files.some(({ kind, definition }) => kind === 'secret' && definition.file === source)
@@ -232,7 +238,10 @@ async function locate({ next: { capture }, deps, signal }: OnNode, { source }: D
   };
 }
 
-/** Skips the folders that are mounted by themselves, because each of them gets its own decision. */
+/**
+ * Lists some of the folder's files. It skips subfolders that are separate mounts, because each of them gets its own
+ * decision.
+ */
 async function sampleOwnFiles(
   { next, neighbours, deps }: OnNode,
   source: string,
@@ -257,7 +266,7 @@ async function findMixture(
   const named = [name, ...uses.map(({ target }) => target)].map((path) => findNamedKind(basename(path)));
   // The name on the host counts first: `/srv/media:/movies` may hold more than films.
   const [first = 'folders'] = named.filter((found) => found !== null);
-  // Only root can look into the engine's own folders.
+  // Only root can look into the engine's own folders, so an unreadable folder gives null instead of an error.
   return surveyMixture(reader, folder, kind === 'share' || first !== 'folders' ? kind : null).catch((error: unknown) =>
     error instanceof Fault && error.code === 'HOST_FILE_UNREADABLE' ? null : Promise.reject(error),
   );
@@ -268,7 +277,10 @@ const openReader = async (onNode: OnNode): Promise<FolderReader> => ({
   measure: (path) => measure(onNode, { kind: 'folder', path, within: dirname(path) }, GLANCE_TIMEOUT_MS),
 });
 
-/** Bulk folders only save time, so a place whose files cannot be listed has none. */
+/**
+ * Finds the large upload folders to propose for `backup.bulk`. That setting only saves time, so none are proposed if
+ * the files cannot be listed.
+ */
 async function findBulk(onNode: OnNode, folder: string | undefined, place: Place): Promise<Place['bulk']> {
   const found = await surveyBulk(await openReader(onNode), folder, place).catch(ignoreFault);
   onNode.signal.throwIfAborted();

@@ -45,7 +45,10 @@ export interface Run {
   readonly signal: AbortSignal;
 }
 
-/** A stack that cannot be read does not hide the others. */
+/**
+ * Turns the error of one stack into a Fault to report, so that it does not hide the other stacks. Cancellations and
+ * programming errors are rethrown.
+ */
 export function toFault(error: unknown, signal: AbortSignal): Fault {
   if (error instanceof InvalidStack) return new Fault('EDIT_REFUSED', `the stack is invalid: ${error.message}`);
   if (error instanceof Fault && !signal.aborted) return error;
@@ -76,7 +79,8 @@ export async function readDeployed(
   }
   const deployed = new Map<string, Deployed | Fault>();
   await forEachConcurrently(Map.groupBy(names, getNodeName).values(), CONCURRENCY, async (onNode) => {
-    // Each attempt to reach a node may take a whole timeout, so there is only one.
+    // Once the node is found unreachable, its other stacks are not tried, because each attempt may take a whole
+    // timeout.
     let outage: Fault | undefined;
     for (const name of onNode) {
       const found = outage ?? (await read(name).catch((error: unknown) => toFault(error, signal)));
@@ -88,13 +92,16 @@ export async function readDeployed(
   return deployed;
 }
 
-/** A stack with `backup.schedule: never` gets no proposal, and owns no data. */
+/**
+ * Whether the stack has `backup.schedule: never`. `protect` proposes no settings for such a stack, and does not choose
+ * it to back up shared data.
+ */
 export function isOptedOut({ deployed }: Run, name: string): boolean {
   const stack = deployed.get(name)!;
   return !(stack instanceof Fault) && hasNoSchedule(loadBackupSpec(stack.declared), stack.file.document.backup ?? null);
 }
 
-/** A damaged archive may be of any stack. */
+/** Whether the stack may have archives. A damaged archive counts for every stack, because its stack is unknown. */
 const hasArchives = ({ ctx, archives }: Run, stack: string): boolean =>
   archives.some(({ kind }) => kind === 'damaged') ||
   countArchives(archives, stack) > 0 ||
@@ -130,7 +137,7 @@ export async function listBystanders({ ctx, deployed }: Run, names: readonly str
         if (location.swarmNode === undefined) claims.push({ ...base, address: location, isWritable });
       continue;
     }
-    // Only a survey finds the Swarm node that has the data.
+    // A Swarm stack is skipped, because finding the node that has its data would take a full survey of the stack.
     if (known.next.subject.resolved.desired.swarm) continue;
     const isScheduled = known.next.settings.schedule !== undefined || known.declared.inheritsBackupSchedule === true;
     const resolve = createLinkResolver(known.next.dataCtx);

@@ -1,4 +1,5 @@
-// Adds what the status document knows to the requests of `check`. It never changes whether the check passes.
+// Adds the controller's outcome, from its published status document, to each request that `windlass check` lists. It
+// never changes whether the check passes.
 import type { StatusDocument, StatusReading } from '../../core/published/document.ts';
 import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
@@ -60,9 +61,13 @@ async function isOnTrackedBranch(clone: Clone, commit: string): Promise<boolean>
   return false;
 }
 
-/** A merged request may have run before its signatures expired or the policy changed. */
+/**
+ * Describes a request whose outcome the status document does not give. A merged request that now looks refused or
+ * expired is shown as unknown, because it may have run before its signatures expired or the policy changed.
+ */
 function withoutOutcome(row: RequestRow, isHeadMerged: boolean): CheckedRequest {
-  // On the tracked branch itself, `on` is null. The detail names a requester's signature that no longer counts.
+  // `row.on` is null when the tracked branch itself is checked. There, a `request-unsigned` with a detail means that
+  // the requester did sign, but the signature no longer counts.
   const mayHaveRun = row.on !== null || (isHeadMerged && row.reason === 'request-unsigned' && row.detail !== '');
   if (!mayHaveRun || (row.state !== 'refused' && row.state !== 'expired')) return { ...row, outcome: UNKNOWN };
   const detail = `only the controller knows whether it ran; today it would be ${row.state}: ${row.reason}`;

@@ -6,7 +6,10 @@ import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import { parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
 import type { Clone, CloneFile } from '../../ports/clone.ts';
 
-/** Sorted by ID. A request that the document lacks has the state `unknown`, so `only` always has one result. */
+/**
+ * Lists the requests, sorted by ID. A request that the status document lacks has the state `unknown`, so asking for
+ * `only` one ID always gives one result.
+ */
 export async function listCloneRequests(
   clone: Clone,
   document: StatusDocument | null,

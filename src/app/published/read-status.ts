@@ -86,7 +86,8 @@ async function readAndVerify(
     return unknown('other-fleet', 'it belongs to another fleet or environment');
   const seen = await status.readSequence(ref, key);
   if (document.sequence < seen) return unknown('rolled-back', 'it is older than one that this clone has already seen');
-  // A key from the policy is pinned too, so that checking out a branch with a forged trust/ folder cannot replace it.
+  // The clone pins the first signing key that it accepts, that is, stores it in its git config. That includes a key
+  // from the policy, so that checking out a branch with a forged trust/ folder cannot replace it.
   const pin = pinned.length === 0;
   const isFirstUse = pin && named?.length === 0;
   if (pin || document.sequence > seen) await status.remember(ref, key, document.sequence, { pin });

@@ -8,7 +8,10 @@ import { evaluateVersion, fetchFleet, findRequestVersions } from '../clone/remot
 
 const MAX_IGNORED = 10;
 
-/** Completes `unknown`, or returns it if the remote has no such request. Throws if the remote cannot be read. */
+/**
+ * Fills in the summary `unknown` from the remote, or returns it unchanged if the remote has no such request. Throws if
+ * the remote cannot be read.
+ */
 export async function describeRemoteRequest(local: CloneService, unknown: RequestSummary): Promise<RequestSummary> {
   const { id } = unknown;
   const remote = await local.clone.remote();
@@ -30,7 +33,8 @@ export async function describeRemoteRequest(local: CloneService, unknown: Reques
     requester: evaluation.requester?.principal ?? null,
     approvedBy: evaluation.approvals.map(({ principal }) => principal),
   };
-  // What has once been on the branch may have run, and only the controller knows that.
+  // A request that has ever been on the tracked branch may have run. Only the controller knows, so its state stays
+  // unknown.
   if ((await fleet.service.clone.listFileCommits(requestPath(id))).length > 0) return signed;
   const warnings = [
     `it is not merged into ${fleet.branch} yet, so these are the signatures as this clone counts them`,

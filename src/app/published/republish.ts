@@ -8,8 +8,8 @@ import { findController } from '../system/controller-link.ts';
 const isCall = (value: unknown): value is Call => typeof value === 'object' && value !== null && 'note' in value;
 
 /**
- * A failed push is only a warning, and never changes the result. `force` is for work that changes the archive store
- * without leaving a record in the state.
+ * Wraps a service method so that the status document is published after it. A failed push is only a warning, and never
+ * changes the result. `force` is for work that changes the archive store without leaving a record in the state.
  */
 export function thenPublish<Args extends unknown[], Result>(
   useCase: (ctx: OperationContext, ...args: Args) => Promise<Result>,
@@ -25,7 +25,8 @@ export function thenPublish<Args extends unknown[], Result>(
 }
 
 async function publish(ctx: OperationContext, call: Call | undefined, force: boolean): Promise<void> {
-  // The controller is already retrying, and the command would only wait for the same timeout.
+  // If the last push failed and a controller is running, the controller is already retrying. The command would only
+  // wait for the same timeout.
   if (ctx.deps.state.source.statusPublication.get()?.failure && findController(ctx)) return;
   const { publishStatus } = await import('../../operations/published/publish-status.ts');
   const failure = await publishStatus(ctx, { signal: call?.stop ?? new AbortController().signal, force }).then(

@@ -149,7 +149,7 @@ export const decodeDiffDetails = ({ evaluation, files }: DiffDetailsJson): Share
   files,
 });
 
-/** The manifest is already part of the result. */
+/** Converts an archive's details to JSON. The manifest is left out, because the reply's result already has it. */
 export const encodeArchiveDetails = (read: ParsedArchive | ParsedGroup): ArchiveDetailsJson =>
   read.kind === 'archive' ? { kind: 'archive', derived: read.derived } : { kind: 'group' };
 

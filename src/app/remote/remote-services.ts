@@ -1,4 +1,5 @@
-// The shared services of a remote controller. Each method is a request to its API, and holds no rule of its own.
+// Implements the services that work with `--server` by calling a remote controller. Each method only sends requests to
+// its API, and leaves the rules to the controller.
 
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
@@ -46,8 +47,8 @@ export async function connectServices(
   const getList = async <Item>(path: readonly string[], limit: number, query: Query = {}): Promise<Item[]> =>
     (await get<Item[]>(path, { ...query, limit: Math.max(limit, 1) })).slice(0, limit);
   const listEvents = ({ stack, limit }: HistoryInput): Promise<StackEvent[]> => getList(['events'], limit, { stack });
-  // The ID of a stack on the local node is a bare name, which as an address also selects its copies on other nodes. A
-  // stack that the controller has yet to fetch keeps the bare name, because its node is unknown.
+  // The ID of a stack on the local node is a bare name, which as an address also selects the same stack on other nodes.
+  // So the node is added, unless the controller has yet to fetch the stack and its node is unknown.
   const toExactAddress = async (id: string): Promise<string> => {
     const matches = await get<string[]>(['cli', 'addresses', id], { alsoIn: 'git' }).catch(ignoreCodes('USAGE'));
     return matches?.[0] === id ? id : formatStackAddress(id);
@@ -97,7 +98,8 @@ export async function connectServices(
       async suspend({ stack, reason, untilMs }) {
         const body = { reason, ...(untilMs > 0 ? { until: new Date(untilMs).toISOString() } : {}) };
         const result = await client.call<Suspension>({ method: 'POST', path: below(stack, 'suspend'), body }, stop);
-        // A deploy's rehearsal is listed before the deploy.
+        // The history lists a deploy's rehearsal before the deploy, so rehearsals, jobs and commands are skipped to
+        // find the active run.
         const runs = await getList<RunRecord>(below(stack, 'history'), 20);
         const last = runs.find(({ operation }) => !['rehearsal', 'job', 'exec'].includes(operation));
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
@@ -202,7 +204,7 @@ export async function connectServices(
     },
     trust: { checkTip: () => get(['cli', 'denied-tip']) },
     nodes: { list: () => get(['nodes']) },
-    // The server runs inside the controller.
+    // A controller is always reported as running, because the server that has answered runs inside it.
     system: { nowMs: () => clock.nowMs() + offsetMs, controller: async () => session },
   };
 }

@@ -9,8 +9,8 @@ import type { Call } from '../call.ts';
 const CHECK_MS = 60_000;
 
 /**
- * The faults that the controller is certain to meet too. Any other may be temporary, or come from the lack of a
- * credential that only the controller has.
+ * The errors of this check that the controller is certain to meet too. Any other may be temporary, or come from the
+ * lack of a credential that only the controller has.
  */
 const LASTING_FAULTS: ReadonlySet<FaultCode> = new Set<FaultCode>([
   'USAGE',

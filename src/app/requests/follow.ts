@@ -8,12 +8,18 @@ import type { Call } from '../call.ts';
 import { findController, notifyController } from '../system/controller-link.ts';
 
 const POLL_MS = 500;
-/** Leaves a service enough time to restart. */
+/**
+ * How long the wait goes on after the controller has stopped. It leaves the controller's service enough time to
+ * restart.
+ */
 const RESTART_MS = 30_000;
 const UNSEEN_MS = 2 * 60_000;
-/** A request that has started is followed for as long as it takes. */
+/** How long to wait for a request that has not started. One that has started is followed for as long as it takes. */
 const PENDING_MS = 10 * 60_000;
-/** The controller looks at a pending request only when it fetches. Each attempt may read the whole archive. */
+/**
+ * The first delay before the controller is asked to fetch again, because it looks at a pending request only when it
+ * fetches. The delay then doubles, since each attempt may read the whole archive.
+ */
 const FIRST_RETRY_MS = 5_000;
 
 export interface FollowedRequest {
@@ -45,7 +51,8 @@ export async function followRequest(
       if (findController(ctx)) aliveAtMs = nowMs;
       else if (nowMs - aliveAtMs > RESTART_MS) return { snapshot, end: 'no-controller' };
       if (snapshot === null && nowMs - startMs > UNSEEN_MS) return { snapshot, end: 'unseen' };
-      // The controller is planning a scheduled request, or is busy with an earlier one, unless it gives a reason.
+      // A scheduled request with the reason `authorised` counts as under way: the controller is planning it, or is busy
+      // with an earlier one. Any other reason names an obstacle.
       const isUnderWay = isClaimed(snapshot) || (snapshot?.state === 'scheduled' && snapshot.reason === 'authorised');
       if (!isUnderWay && nowMs - startMs > PENDING_MS) return { snapshot, end: 'pending' };
       if (!isUnderWay && nowMs >= retry.atMs) {

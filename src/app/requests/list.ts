@@ -24,7 +24,10 @@ export interface RequestView {
   readonly snapshot: RequestSnapshot | null;
   /** Null if the request is not in the newest commit. */
   readonly evaluation: RequestEvaluation | null;
-  /** The request as it was claimed, or null before that. Signatures are only included when it is queried by ID. */
+  /**
+   * The request as the controller recorded it when it began to run it (the claim), or null before that. Signatures are
+   * only included when the request is queried by ID.
+   */
   readonly claimed: {
     readonly request: SignedRequest | null;
     readonly signatures: readonly RecordedSignature[];
@@ -131,7 +134,10 @@ async function findStorage(ctx: OperationContext, request: SignedRequest): Promi
   return storage ? [...storage.lines, ...storage.obstacles] : [];
 }
 
-/** The archive of a finished request may have been removed. For a pending one, `discards` reports the failure. */
+/**
+ * Lists the request's archives that leave out data. Errors are ignored, because the archive of a finished request may
+ * have been removed, and for a pending request `discards` reports the failure.
+ */
 async function findPartialArchives(ctx: OperationContext, request: SignedRequest): Promise<readonly PartialArchive[]> {
   const { listPartialArchives } = await import('../../operations/requests/request-omissions.ts');
   return (await listPartialArchives(ctx.deps, request).catch(ignoreFault)) ?? [];

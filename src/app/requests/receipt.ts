@@ -1,4 +1,4 @@
-// Reads the audit record of a claimed request.
+// Reads a request's receipt: the audit record that the controller writes when it claims the request in order to run it.
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Receipt } from '../../ports/ledger.ts';

@@ -15,7 +15,7 @@ import { createSummaryCache, type Summarise } from '../../operations/requests/su
 import { loadAcceptedTrust } from '../../operations/trust/accepted-trust.ts';
 import type { Call } from '../call.ts';
 
-/** How old the sizes of the data that a request would replace may be. */
+/** How long a request's summary is cached. It includes the sizes of the data that the request would replace. */
 const SUMMARY_TTL_MS = 60_000;
 const MAX_IGNORED_STATEMENTS = 20;
 
@@ -37,7 +37,7 @@ export interface RequestReview extends RequestSummary {
 export interface RequestReviews {
   /** Without a trust anchor, the controller runs no request. */
   readonly hasAnchor: boolean;
-  /** Those in open pull requests, then the open ones on the tracked branch, then the most recently finished. */
+  /** The requests in open pull requests, then the open ones on the tracked branch, then the most recently finished. */
   readonly requests: readonly RequestReview[];
   /** The number of requests beyond the limits of the list. */
   readonly omitted: number;

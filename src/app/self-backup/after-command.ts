@@ -1,4 +1,4 @@
-// Backs up what a command has changed, if no controller is running that would do so.
+// Backs up the controller's own state after a command has changed it, if no controller is running that would do so.
 import { asFault } from '../../core/fault.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { canBackUp } from '../../operations/self-backup/collect-setup.ts';
@@ -8,10 +8,16 @@ import { findController } from '../system/controller-link.ts';
 
 const controlled = new WeakSet<Dependencies['state']>();
 
-/** A controller makes its last backup itself, within a time limit. */
+/**
+ * Turns the backup after the command off for a process that runs the controller, which makes its last backup itself,
+ * within a time limit.
+ */
 export const leaveBackupsToController = ({ state }: Dependencies): void => void controlled.add(state);
 
-/** Call it before the command, and its result afterwards. A failure is only a warning. */
+/**
+ * Call this before a command, and call the returned function afterwards to back up what has changed. A failed backup is
+ * only a warning.
+ */
 export function watchChanges(deps: Dependencies, warn: (line: string) => void): () => Promise<void> {
   const { selfBackup, backupCopies } = deps.state.controller;
   if (!canBackUp(deps)) return async () => {};
@@ -30,7 +36,8 @@ export function watchChanges(deps: Dependencies, warn: (line: string) => void): 
         backup.stores.map(async (store) => {
           const copy = backupCopies.get(store.name);
           if (copy?.mark === mark) return;
-          // Each command would otherwise wait for the same timeout.
+          // A store that has failed recently is skipped until its next retry is due. Each command would otherwise wait
+          // for the same timeout.
           if (copy?.failing && copy.failing.nextMs > deps.clock.nowMs())
             return warn(`warning: the controller's backup in ${store.name} lacks this change: ${copy.failing.message}`);
           const { failure } = await backup.copyTo(store, signal);

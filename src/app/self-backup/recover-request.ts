@@ -31,7 +31,7 @@ export async function buildRecoverRequest(
     warn(
       `the node of ${stack} has parts of it, which the recovery replaces; if its data is complete, leave it out of the request and run \`windlass resume ${stack}\``,
     );
-  // In a request, a bare name may not match several stacks.
+  // A request may not use a bare name that matches stacks on several nodes, so such a name gets its node added.
   const isAmbiguous = (id: string): boolean => stacks.some(({ stack }) => stack !== id && getProjectName(stack) === id);
   const address = (stack: string): string => (isAmbiguous(stack) ? formatStackAddress(stack) : stack);
   const [own, inherited, flags]: [string[], string[], string[]] = [[], [], []];
@@ -74,7 +74,10 @@ function describeGaps(stack: string, { id, manifest, origin }: LatestArchive): r
   ];
 }
 
-/** Names the secrets that differ from the archive, and returns those whose archived value is the newer one. */
+/**
+ * Warns about the secrets whose value in the vault differs from the archive's, and returns those whose archived value
+ * is the newer one.
+ */
 async function reviewSecrets(
   ctx: OperationContext,
   stack: string,

@@ -1,4 +1,5 @@
-// Describes what a bootstrap found, from the stored holds and records, so that running it again reports the same.
+// Describes what `windlass bootstrap` found after it restored a lost controller. The report is built from the stored
+// holds and records, so that running the command again reports the same.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -27,7 +28,7 @@ export interface StackReport {
     readonly isPartial: boolean;
     /** The archived stack, which is another one after a move or clone. */
     readonly stack: string;
-    /** Set if the stack was restored from it, and not backed up since. */
+    /** Set if the stack was restored from this archive, and has not been backed up since. */
     readonly restoredAtMs?: number;
   } | null;
   /** For a `new` stack, the paths that it mounts from the overlay and that are not back yet. */

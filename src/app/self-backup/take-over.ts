@@ -1,4 +1,5 @@
-// The second half of a bootstrap: starts a new ledger, checks each node, and claims the fleet from the lost controller.
+// The second half of `windlass bootstrap`, which restores a lost controller. It starts a new ledger, checks each node,
+// and takes the fleet over from the lost controller.
 import { INSTALL_RESTIC } from '../../core/archive/restic-help.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
@@ -106,7 +107,10 @@ export async function takeOver(
   return { backup: { madeAtMs: record.backupAtMs }, stacks, unchecked, request, warnings };
 }
 
-/** The new ledger ignores all statements from before this moment, so no request of the lost controller runs again. */
+/**
+ * Accepts the newest commit, which starts the new ledger. That ledger ignores everything signed before this moment, so
+ * no request of the lost controller runs again.
+ */
 async function acceptTip(ctx: OperationContext, warn: (line: string) => void, signal: AbortSignal): Promise<void> {
   const { source, clock } = ctx.deps;
   const tip = await source.fetch(signal).catch((error: unknown) => {
@@ -121,7 +125,10 @@ async function acceptTip(ctx: OperationContext, warn: (line: string) => void, si
   await clock.sleep(1_000 - (clock.nowMs() % 1_000), signal);
 }
 
-/** A backup of the new generation stops the old controller, should it come back. */
+/**
+ * Writes a backup of the new controller to every store. Its higher generation number makes the old controller stop,
+ * should it come back.
+ */
 async function claimFleet(deps: BackupDependencies, id: string, warn: (line: string) => void, signal: AbortSignal) {
   await recordVariables(deps, 'add');
   const backup = new SelfBackup(deps, id, null);

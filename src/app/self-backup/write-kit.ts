@@ -1,4 +1,4 @@
-// Writes a recovery kit, after a backup has shown that its content reaches the stores.
+// Writes a recovery kit, but only after a backup of the controller has reached at least one store.
 import { Fault } from '../../core/fault.ts';
 import type { OmittedFile } from '../../core/self-backup/contents.ts';
 import { listUnsavedAccess } from '../../core/self-backup/named-paths.ts';
@@ -12,7 +12,10 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { Call } from '../call.ts';
 import { findController } from '../system/controller-link.ts';
 
-/** A controller that another process describes may look into the stores this rarely. */
+/**
+ * When this process backs up a running controller, it assumes this as the longest interval at which that controller
+ * checks the stores.
+ */
 const LONGEST_CHECK_MS = 60_000;
 
 export interface KitInput {

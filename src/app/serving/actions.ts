@@ -20,7 +20,7 @@ export interface ActionRecord {
   readonly action: string;
   /** The name of the token or of the person. */
   readonly actor: string;
-  /** Why the action failed. Absent in the record that precedes it. */
+  /** Why the action failed. Absent in the record that is written before the action runs. */
   readonly failure?: string | undefined;
 }
 
@@ -63,7 +63,10 @@ export async function fetchIfUnknown(
   return !isKnown && triggerReconcile(ctx, FLEET, true, ACKNOWLEDGE_TIMEOUT_MS, trigger);
 }
 
-/** Restores, recoveries and moves set holds of the kind `held`, and a token must not undo what a signed request decided. */
+/**
+ * Refuses an API action on a stack whose hold protects data. Restores, recoveries and moves set holds of the kind
+ * `held`, and an API token must not undo what a signed request decided.
+ */
 export function assertNoDataHold(ctx: OperationContext, stack: string, verb: string, command: string): void {
   const hold = listVisibleHolds(ctx.deps, stack).find(({ kind }) => kind === 'held');
   const move = getActiveMove(ctx, stack);
@@ -79,7 +82,8 @@ export function assertNoDataHold(ctx: OperationContext, stack: string, verb: str
 export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
   await requireStack(ctx, stack);
   assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
-  // The hold of a restored stack that git does not declare has no effect yet, but must be there once git declares it.
+  // Holds of the kind `held` stay. On a restored stack that git does not declare, such a hold has no effect yet, but
+  // must be there once git declares the stack.
   const lifted = liftHolds(ctx, stack, ({ kind }) => kind !== 'held');
   await notifyController(ctx, stack);
   return { stack, lifted };

@@ -1,4 +1,5 @@
-// Rollbacks through the API. A token may only return to what has been deployed, and only as it was shown.
+// Rollbacks through the API. An API client may only return to a commit that has been deployed, and only with the plan
+// that it was shown.
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordManualRollback } from '../../operations/deploy/rollback.ts';
@@ -19,7 +20,10 @@ export async function planServedRollback(ctx: OperationContext, input: RollbackI
   return (await prepareRollback(ctx, await checkInput(ctx, input))).plan;
 }
 
-/** Never deploys by itself. A controller that is starting finds the record in its first pass. */
+/**
+ * Records a rollback for the controller to deploy, and never deploys by itself. A controller that is starting finds the
+ * record in its first pass.
+ */
 export async function requestRollback(
   ctx: OperationContext,
   { digest, ...input }: RollbackInput & { readonly digest: string },
@@ -32,7 +36,10 @@ export async function requestRollback(
   return { stack, to, by: 'controller' };
 }
 
-/** The history of git also holds versions that nobody meant to run, so it does not limit a token enough. */
+/**
+ * Checks that the target commit was once deployed successfully. Being in the git history is not enough for an API
+ * client, because the history also holds versions that nobody meant to run.
+ */
 async function checkInput(ctx: OperationContext, { stack, to }: RollbackInput): Promise<RollbackInput> {
   await requireStack(ctx, stack);
   assertNoDataHold(ctx, stack, 'roll back', `windlass rollback ${stack}`);

@@ -21,7 +21,7 @@ export function createServingService(ctx: OperationContext) {
   const redact = <T>(value: T): T => redactJson(value, deps.redact);
   return {
     version: deps.settings.version,
-    /** For what service methods return unredacted, such as a part of their details. */
+    /** Redacts secrets from values that service methods return unredacted, such as a part of a reply's `details`. */
     redact,
     sessions: createSessionStore(ctx),
     summaries: new SummaryCache(ctx),

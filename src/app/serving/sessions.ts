@@ -3,7 +3,10 @@ import { Fault } from '../../core/fault.ts';
 import type { StoredSession } from '../../core/sign-in/session.ts';
 import type { OperationContext } from '../../operations/context.ts';
 
-/** Counted for each name, so that nobody can sign others out by signing in often. */
+/**
+ * The limit on sessions applies to each person or token separately, so that nobody can sign others out by signing in
+ * often.
+ */
 const MAX_SESSIONS_PER_NAME = 100;
 
 export interface SessionSummary {

@@ -6,9 +6,14 @@ import { getLatestEventSeq } from '../../state/event-bus.ts';
 import { leaseName } from '../../state/stack-lease.ts';
 import { listShownStackIds, summarizeStacks } from '../stacks/status.ts';
 
-/** Some changes leave no trace to watch, for example when a backup becomes overdue. */
+/**
+ * A cached summary expires after this time, because some changes, such as a backup becoming overdue, write nothing to
+ * the state.
+ */
 const MAX_AGE_MS = 10_000;
-/** The controller gets a turn after this many summaries. */
+/**
+ * After computing this many summaries, a refresh yields to the event loop, so that it does not hold up the controller.
+ */
 const BATCH_SIZE = 50;
 const MAX_EVENTS = 1_000;
 
@@ -20,7 +25,10 @@ export interface SummaryChanges {
 
 interface Entry {
   readonly json: string;
-  /** The store returns the same objects until they change, so comparing their identity is enough. */
+  /**
+   * The stored records from which the summary was computed. The store returns the same objects until they change, so
+   * comparing their identity is enough.
+   */
   readonly records: readonly unknown[];
   readonly atMs: number;
   expiresAtMs: number;
@@ -113,7 +121,7 @@ export class SummaryCache {
         }
       }
     } finally {
-      // Also after a failure, because the entries that were updated will not count as changed again.
+      // Listeners are told even after a failure, because the entries that were updated will not count as changed again.
       if (changed.length + removed.length > 0) for (const listener of this.#listeners) listener({ changed, removed });
     }
   }

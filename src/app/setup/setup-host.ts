@@ -27,9 +27,9 @@ export interface CheckoutPosition {
 
 export interface ServicePlan {
   readonly path: string;
-  /** The unit to write, or null if it stays. */
+  /** The systemd unit to write, or null if the installed one stays. */
   readonly unit: string | null;
-  /** The installed unit differs, but was edited by hand. */
+  /** Whether the installed unit is kept although it differs, because it was edited by hand. */
   readonly isKept: boolean;
   readonly isEnabled: boolean;
   readonly isActive: boolean;
@@ -37,7 +37,7 @@ export interface ServicePlan {
 
 export interface ControllerCondition {
   readonly isRunning: boolean;
-  /** It has loaded the settings as they are now. */
+  /** Whether the controller has loaded the settings as they are now. */
   readonly isCurrent: boolean;
   readonly isKitCurrent: boolean;
 }
@@ -54,7 +54,7 @@ export interface SetupHost {
   hide(value: string): void;
   parseSource(url: string): {
     readonly kind: 'http' | 'ssh' | 'git' | 'local';
-    /** Without the login. */
+    /** The URL without its user name and password. */
     readonly url: string;
     readonly login?: { readonly username: string; readonly password: string };
   };
@@ -62,10 +62,13 @@ export interface SetupHost {
   listNewVariables(draft: Draft): Variables;
   /** Throws if the settings are invalid. */
   validate(draft: Draft): Promise<void>;
-  /** Fetches as the service will. Without a commit to compare, the result is `level`. */
+  /**
+   * Fetches the repository as the controller's service will, and compares its branch with the checkout's `head`.
+   * Without a commit to compare, the result is `level`.
+   */
   testSource(draft: Draft, head: string | null): Promise<CheckoutPosition>;
   testAddress(listen: string, former: string | undefined): Promise<void>;
-  /** Sends a message. */
+  /** Sends a test message to the named receiver of alerts. */
   testReceiver(draft: Draft, name: string): Promise<void>;
   /** Lists the store, and writes and deletes a file there. */
   testReplica(draft: Draft, name: string): Promise<void>;
@@ -75,7 +78,10 @@ export interface SetupHost {
   inspectController(): Promise<ControllerCondition>;
   planService(): Promise<ServicePlan>;
 
-  /** It can be called again for a later draft. Afterwards, this process runs in the service's folder. */
+  /**
+   * Writes the drafted settings to the host. It can be called again for a later draft. Afterwards, this process runs in
+   * the service's folder.
+   */
   write(draft: Draft, variables?: Variables): Promise<void>;
   /** Runs `trust init` as the checkout's owner. */
   commitPolicy(keys: readonly { readonly name: string; readonly text: string }[], ref: string): Promise<void>;

@@ -13,7 +13,7 @@ import { fetchFleet } from '../source.ts';
 import { getScopeStack } from '../vault/access.ts';
 
 export interface AddressOptions {
-  /** Lets a bare name select all copies of one declaration. */
+  /** Lets a bare name select a stack on all the nodes that its declaration lists. */
   readonly selectsCopies?: boolean;
   /** Where a bare name may match besides the state. Archives and secrets outlive their stack. */
   readonly alsoIn?: 'git' | 'archives' | 'vault';
@@ -22,8 +22,9 @@ export interface AddressOptions {
 }
 
 /**
- * Returns one ID, or with `selectsCopies` the IDs of all copies in order. A name that matches nothing is returned as it is,
- * for the caller to report. Throws USAGE, with the `candidates`, if a bare name matches several stacks.
+ * Returns one ID, or with `selectsCopies` the stack's ID on each of its nodes, in order. A name that matches nothing is
+ * returned as it is, for the caller to report. Throws USAGE, with the `candidates`, if a bare name matches several
+ * stacks.
  */
 export async function resolveAddress(
   ctx: OperationContext,
@@ -81,7 +82,10 @@ async function listOwners({ deps }: OperationContext, { alsoIn, store }: Address
 const readFleet = async (ctx: OperationContext): Promise<LoadedFleet | null> =>
   ((await orNull(fetchFleet(ctx))) ?? (await orNull(readCurrentFleet(ctx))))?.fleet ?? null;
 
-/** A command that needs the repository, the archives or the vault reports their failure itself. */
+/**
+ * Turns an expected failure into null while a name is resolved. A command that needs the repository, the archives or
+ * the vault reports their failure itself.
+ */
 const orNull = <T>(work: Promise<T>): Promise<T | null> =>
   work.catch((error: unknown) => {
     if (error instanceof Fault || error instanceof UsageError) return null;

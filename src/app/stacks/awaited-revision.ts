@@ -11,7 +11,10 @@ import { findLastChange } from '../../operations/source/last-change.ts';
 const MAX_SEARCHED_COMMITS = 200;
 const ASK_AGAIN_MS = 10_000;
 
-/** `same`: the awaited commit, or a later one that left the stack alone. `replaced`: a later one that changed it. */
+/**
+ * How a commit that the controller reports on relates to the awaited one. `same` is the awaited commit, or a later one
+ * that left the stack alone. `replaced` is a later one that changed the stack.
+ */
 export type Relation = 'same' | 'replaced' | 'unknown';
 
 export class AwaitedRevision {
@@ -59,7 +62,7 @@ export class AwaitedRevision {
     const tip = await source.tip();
     const accepted = state.source.acceptedCommits.get(source.spec.name);
     if (tip === null || !(await this.#findIn(tip)) || (await this.#findIn(accepted))) return null;
-    // The fleet's condition may still describe the tip before this one.
+    // The tip is checked again, because the rejection in the fleet's conditions may still describe the previous tip.
     return this.#askCached(`check ${tip}`, () => checkRevision(this.#ctx, tip));
   }
 
@@ -80,7 +83,10 @@ export class AwaitedRevision {
     });
   }
 
-  /** A wait asks ten times a second. A failure gives null, which decides nothing and is remembered only briefly. */
+  /**
+   * Caches an answer from git, because a wait asks ten times a second. A failure gives null, which decides nothing and
+   * is cached only briefly.
+   */
   async #askCached<Answer>(key: string, ask: () => Promise<Answer>): Promise<Answer | null> {
     const { clock } = this.#ctx.deps;
     const known = this.#answers.get(key);

@@ -101,7 +101,10 @@ const EMPTY_HOST: HostFiles = {
   async *walk() {},
 };
 
-/** The host appears empty unless it has the configured overlay. Nothing that is resolved this way is stored. */
+/**
+ * Returns a context for checking stacks away from their host. The host's file system appears empty, unless the
+ * configured overlay exists here. Nothing that is resolved in this context is stored.
+ */
 export async function withoutHost({ deps }: OperationContext): Promise<OperationContext> {
   const { overlay, isOverlayOnNode } = deps.hostFiles;
   const hasOverlay = overlay !== null && !isOverlayOnNode && (await deps.hostFiles.stat(overlay).catch(ignoreFault));

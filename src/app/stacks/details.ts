@@ -42,7 +42,7 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly drill?: DrillStatus | null;
   /** The tracked files that the stack's services have changed. */
   readonly serviceFiles?: readonly ServiceFile[];
-  /** It is never a rehearsal, nor the backup that a hook took within another run. */
+  /** The stack's latest run. It is never a rehearsal, nor the backup that a hook took within another run. */
   readonly lastRun: RunRecord | null;
   /** Absent if no update was rehearsed. Its commit need not be deployed, or even merged. */
   readonly lastRehearsal?: Rehearsal;
@@ -76,7 +76,10 @@ async function readSwarmStatus(ctx: OperationContext, name: string): Promise<Swa
   }
 }
 
-/** The stored status is shown even if the node's files cannot be read. */
+/**
+ * Lists the tracked files that the stack's services have changed. If a remote node cannot be read, the list is empty,
+ * so that the stored status is still shown.
+ */
 async function listServiceFiles(ctx: OperationContext, name: string): Promise<readonly ServiceFile[]> {
   const node = getNodeName(name);
   if (node === LOCAL_NODE) return listAllServiceFiles(ctx.forNode(node).deps, name);

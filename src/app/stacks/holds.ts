@@ -39,7 +39,8 @@ export async function suspendStack(
 
 export async function resumeStack(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
   await requireStack(ctx, stack);
-  // A suspension hides the hold of a stack that waits for its data, so ending it must not deploy the stack empty.
+  // A suspension hides the hold of a stack that waits for its data to be restored. Resuming then ends only the
+  // suspension, or the stack would be deployed empty.
   const isHidden = ctx.deps.store.holds(stack).some(({ kind }) => kind !== 'held');
   const lifted = giveUpMove(ctx, stack) ? [] : liftHolds(ctx, stack, (hold) => !(isHidden && isUnrestoredHold(hold)));
   await notifyController(ctx, stack);
@@ -76,7 +77,8 @@ export function liftHolds(
       'CrashLoop',
       'Unhealthy',
     ]);
-  // The same version may fail and be rolled back again before the pull request with its cure is merged.
+  // The resumed rollback is recorded with the pull requests that are open now, because the same version may fail and be
+  // rolled back again before the pull request with the fix is merged.
   const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);
   if (rollback) state.stack.resumedRollbacks.put(stack, { digest: rollback.digest, pullRequests });
   state.stack.rollbacks.delete(stack);

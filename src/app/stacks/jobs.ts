@@ -25,8 +25,8 @@ export interface JobLog extends JobInput {
 }
 
 /**
- * Throws JOB_FAILED unless the job succeeds. The API sets `isServed`, which admits only manual jobs, and lets them keep
- * running when the controller shuts down.
+ * Runs a job, and throws JOB_FAILED unless it succeeds. The API sets `isServed`, which admits only manual jobs, and
+ * lets them keep running when the controller shuts down.
  */
 export async function runJobByHand(
   ctx: OperationContext,

@@ -12,7 +12,10 @@ export interface AcknowledgeResult extends StackInput {
 }
 
 export interface AcknowledgeInput extends StackInput {
-  /** The messages that the operator has seen, so that data left behind since then stays visible. By default, all. */
+  /**
+   * The messages about left-behind data that the operator has seen. Only those are acknowledged, so that data left
+   * behind since then stays visible. By default, all are acknowledged.
+   */
   readonly shown?: readonly string[];
 }
 

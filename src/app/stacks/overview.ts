@@ -16,7 +16,10 @@ import { withLiveState } from './status.ts';
 
 export interface RelatedStack {
   readonly stack: string;
-  /** What declares the relation: `dependsOn`, `integrate.PLUG`, or `nodes` for the order among copies. */
+  /**
+   * What declares the relation: `dependsOn`, `integrate.PLUG`, or `nodes` for the order in which one stack is deployed
+   * to its nodes.
+   */
   readonly via: readonly string[];
   readonly conditions: readonly Condition[];
 }
