@@ -21,7 +21,7 @@ function selectMatch(commits: Iterable<string>, prefix: string): string | undefi
 
 /**
  * Finds a revision of the stack that was deployed successfully. `prefix` may abbreviate that commit, or the last commit
- * before it that changed the stack.
+ * up to it that changed the stack.
  */
 export async function findDeployedRevision(
   ctx: OperationContext,
