@@ -85,11 +85,13 @@ export function openArchiveStore(
   const store = [current, nodes, ...former].reduce(withRepository, wrapped);
   return {
     ...rest,
-    // A snapshot belongs to one archive, so another cannot rely on it as it can on a blob.
+    // `hasBlob` ignores restic snapshots. Archives can share a blob, but a snapshot belongs to one archive, so another
+    // archive cannot rely on it.
     store: { ...store, repositories: nodes, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
     createCopier: (source) => async (blobs, options) => {
       await beforeAdding();
-      // A blob is read before a snapshot, so one that exists is reused or replaced.
+      // A payload that this store already has as a blob gets no restic snapshot. Reads prefer the blob, so that blob is
+      // reused or replaced instead.
       const lacking: SnapshotBlob[] = [];
       for (const payload of blobs) if (!(await bare.hasBlob(payload.blob.digest))) lacking.push(payload);
       return lacking.length === 0 ? null : await source.copyTo(current, lacking, options);

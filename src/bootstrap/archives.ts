@@ -113,7 +113,7 @@ export function openArchiveBackend(
     exportTo: (id, path, signal, onBytes = () => {}) =>
       writeStreamAtomically(path, countBytes(exportArchive(store, id, signal), onBytes), signal),
     async importFrom(path, signal, extraKeys, onBytes = () => {}) {
-      // The read reports a file that cannot be opened.
+      // The size is only for the progress display. If the file cannot be opened, reading it reports the error.
       const sizeBytes = (await stat(path).catch(() => null))?.size ?? null;
       const source = countBytes(streamRegularFile(path), (doneBytes) => onBytes('reading', doneBytes, sizeBytes));
       return await importArchive(store, source, {

@@ -32,7 +32,8 @@ export function openBackupPlaces(
       place.kind === 's3'
         ? { ...place, prefix: posix.join(place.prefix, folder) }
         : { ...place, path: posix.join(place.path, folder) };
-    // The backups hold the keys to all nodes, so those who may read the archives get no access to them.
+    // The controller's own backups hold the keys to all nodes, so they are not encrypted to `archives.recipients`, who
+    // may read only the archives of stacks.
     return { store: openRemoteStore(inner, { ...tools, recipients: [] }).store, isOffHost: async () => true };
   };
   return [

@@ -136,7 +136,8 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     },
     async close() {
       stopCleaningScratch();
-      // An unreachable store must not prevent the exit. This writer's record there expires on its own.
+      // An unreachable archive store must not prevent the exit. The record that marks this process as a writer in that
+      // store expires on its own.
       await archives.store.close().catch(() => {});
       await installation.close();
       await closeSource();
@@ -162,7 +163,7 @@ function createStateDir(stateDir: string): void {
   }
 }
 
-/** Creates the receivers of notifications. The senders are loaded with the first message. */
+/** Creates one receiver of notifications. The code that sends messages is loaded with the first message. */
 function createReceiver(settings: ReceiverSettings, clock: Clock): Receiver {
   const { name, kind, levels, stacks } = settings;
   return {

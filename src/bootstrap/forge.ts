@@ -1,4 +1,5 @@
-// Opens a forge: the controller's from its settings, and a clone's from its remote URL and the user's token.
+// Connects to the API of a forge, such as GitHub or GitLab. The controller uses its settings, and a command in a clone
+// uses the remote's URL and the user's token.
 import { unescape as decodeUrlText } from 'node:querystring';
 import { detectForge } from '../adapters/forge/detect.ts';
 import { openForge } from '../adapters/forge/http-forge.ts';
@@ -82,8 +83,9 @@ async function locateForge(remoteUrl: string, options: TransportOptions): Promis
 }
 
 /**
- * These are the variables of each forge's own CLI. Any server can look like a forge, so a token goes only to the host
- * that is named with it, or else to the service that its CLI defaults to.
+ * Lists the environment variables that may hold a token for this forge, including those of the forge's own CLI. Any
+ * server can look like a forge, so a CLI's token goes only to the host that its variables name, such as GH_HOST, or
+ * else to the service that the CLI defaults to.
  */
 function listTokenVariables({ kind, url }: ForgeAddress, env: TransportOptions['env']): readonly string[] {
   const { protocol, hostname } = new URL(url);

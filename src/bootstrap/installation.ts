@@ -1,4 +1,5 @@
-// Gives the controller's own backup access to its settings, keys, databases and stores. Nothing is opened until it is used.
+// Gives the controller's own backup access to its settings, keys, databases and stores. Nothing is opened until it is
+// used.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -96,7 +97,8 @@ export function openInstallation(
       return `${markStore(getStore(), ignored)} ${secrets ? markVault(secrets) : ''}`;
     },
     dumpState(omitted) {
-      // A deploy stores its secrets before its record, so this order misses no secret of a deployed stack.
+      // The state is dumped before the vault. A deploy stores its secrets before its record, so this order misses no
+      // secret of a deployed stack.
       const state = dumpStore(getStore(), omitted);
       const secrets = findVault();
       return { state, vault: secrets ? dumpVault(secrets) : null };

@@ -11,7 +11,10 @@ export function hasEnded(owner: string): boolean {
   return !isAlive({ pid: Number(pid), born: born.join(':') });
 }
 
-/** Returns null unless the owner is a process of this host since its last boot. A new host may have the old one's name. */
+/**
+ * Reports whether the lease's owner is still running. Returns null unless the owner is a process of this host since its
+ * last boot. The boot ID is compared because a new host may have the old host's name.
+ */
 export function isRunningHere(owner: string): boolean | null {
   const [host, , bootId] = owner.split(':');
   const isHere = host === hostname() && bootId !== '' && bootId === ownIdentity.born.split(':')[0];

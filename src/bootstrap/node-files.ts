@@ -1,4 +1,5 @@
-// Creates the ports for a node's files, and the helper containers that reach the files of another host.
+// Creates the adapters that read and write a node's files, and the helper containers that reach the files of another
+// host.
 
 import { openEngineDisk } from '../adapters/disks/engine-disk.ts';
 import { openApiClient } from '../adapters/docker/api/client.ts';
@@ -64,7 +65,7 @@ export function openNodeFiles(
   const readLayout = createLayoutReader(client);
   const ownUser = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
   const helper: HelperAccess = {
-    // Commands such as `validate` work while the engine is down.
+    // An error counts as "no helper", so that commands such as `validate` work while the engine is down.
     isAvailable: () =>
       probe
         .isShared()

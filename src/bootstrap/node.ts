@@ -54,7 +54,8 @@ export function openNode(
       engine: {
         ...engine,
         observe(options) {
-          // A pass starts with an observation, and must not judge the files by the previous pass's snapshot.
+          // The cached state of the node's files is dropped at each observation of the engine, so that a check for
+          // drift never uses what an earlier check has read.
           nodeFiles.discardSnapshot();
           return engine.observe(options);
         },

@@ -47,7 +47,10 @@ export function openNodes(
     return engine;
   }
 
-  /** Any engine may answer at a manager's address. Only the Swarm port uses it, and that checks the cluster's ID. */
+  /**
+   * Connects to another Swarm manager by its address, without verifying the engine's identity. Only the Swarm adapter
+   * uses this connection, and it checks the cluster's ID.
+   */
   function openManager(node: string, settings: NodeOptions): EngineHost {
     const connection = new EngineConnection(resolveRemoteRoute(node, settings), async () => {});
     closers.push(async () => connection.close());

@@ -39,8 +39,9 @@ export async function openApp(
       { detached, user },
     );
   const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
-  // Any command that root runs leaves a state directory behind, so that alone proves no installation. Unless root has
-  // settings too, `doctor` may still check a new installation of this user.
+  // This decides whether the user should have used sudo. Any command that root runs leaves a state directory behind, so
+  // that alone proves no installation. Unless root has settings too, `doctor` may still check a new installation of
+  // this user.
   const mayBeOwn = isBootstrap || (checksPaths && warning === undefined);
   const needsSudo = rootsFolder !== undefined && source === null && !mayBeOwn;
   if (needsSudo && (needs !== 'state' || !existsSync(join(configured.stateDir, 'windlass.db'))))
@@ -80,7 +81,8 @@ export async function openApp(
   }
   if (detached && options.settingsFile === undefined)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
-  // A plain address of `local` is usually a socket proxy on this host, so only `nodes` and `doctor` mention it.
+  // Only other nodes get the warning about an unencrypted address. For `local`, such an address is usually a socket
+  // proxy on this host, so only `nodes` and `doctor` mention it.
   for (const [node, { isUnencrypted }] of deps.nodeConnections ?? [])
     if (checksPaths && isUnencrypted && node !== LOCAL_NODE) warn(`warning: ${describeUnencrypted(node)}`);
   if (checksPaths)

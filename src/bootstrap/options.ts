@@ -37,7 +37,10 @@ export interface DependencyOptions {
   readonly submodules?: readonly SubmoduleAccess[];
   /** Default: pull requests get no comments. */
   readonly forge?: ForgeSettings;
-  /** Turns on the status document. Without a credential of its own, it is pushed with `access`. */
+  /**
+   * Turns on the status document, in which the controller publishes its state to the repository. Without a credential
+   * of its own, it is pushed with `access`.
+   */
   readonly status?: Pick<SourceAccess, 'username' | 'passwordFile' | 'sshKeyFile'>;
   /** The engine's address. By default it is found the way the Docker CLI finds it. */
   readonly host?: string;
@@ -66,7 +69,10 @@ export interface DependencyOptions {
         readonly namespace?: string;
         readonly caFile?: string;
       };
-  /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, the directory for `ref+file`, and the external stores. */
+  /**
+   * The variables that `ref+env` may read besides WINDLASS_SECRET_*, the directory for `ref+file`, and the external
+   * secret stores.
+   */
   readonly secrets?: {
     readonly environment?: readonly string[];
     readonly directory?: string;
@@ -124,7 +130,7 @@ export interface ArchiveOptions {
   readonly trustedKeys?: readonly string[];
   /** Default: restic uses the repositories inside the main store. */
   readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
-    /** New backups go to the main store. */
+    /** If set, this repository gets no new backups, which go to the main store instead. */
     readonly isRetired?: boolean;
   };
 }

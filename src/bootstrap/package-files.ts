@@ -1,4 +1,4 @@
-// Reads the files that ship with Windlass: its version, the app catalog, the unit and the dashboard.
+// Reads the files that ship with Windlass: its version, the app catalog, the systemd unit and the dashboard.
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

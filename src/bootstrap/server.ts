@@ -22,7 +22,8 @@ export async function checkConfiguredServer(deps: Dependencies, { api, listen }:
   if (settings === null) return;
   const controller = findController({ deps });
   const record = tryReadRecord(deps.settings.stateDir);
-  // A controller of an earlier version has recorded nothing, and probably holds this address.
+  // `held` is the address on which the running controller listens. A controller of an earlier version has not recorded
+  // its address, and probably listens on the configured one.
   const held =
     controller && (record?.owner === controller.owner ? parseListenAddress(record.listen ?? '') : settings.listen);
   // systemd creates this folder only while the service runs.
@@ -43,7 +44,8 @@ export async function startConfiguredServer(
       lifetime.log({ level: 'warning', message: 'the HTTP server is off: set api.listen, or pass --listen' });
     return null;
   }
-  // A second controller would otherwise report the first one's port, and not its lock.
+  // The lock is checked first. Otherwise a second controller would report that the port is in use, and not that a
+  // controller is already running.
   await app.system.requireNoController();
   const { startServer } = await import('../server/server.ts');
   const identityProvider =

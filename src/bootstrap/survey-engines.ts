@@ -27,7 +27,7 @@ export async function surveyEngines(flags: Flags, signal: AbortSignal): Promise<
       }
     }),
   );
-  // Each manager of a Swarm lists all of its services, which belong to the first.
+  // Each manager of a Swarm lists all of the Swarm's services, so they are reported only for the first such node.
   return answers.map(({ node, problem, identity, workloads }) => {
     const isFirstManager = answers.find((other) => other.identity?.clusterId === identity?.clusterId)?.node === node;
     return { node, problem, workloads: workloads.filter(({ kind }) => kind === 'container' || isFirstManager) };

@@ -50,7 +50,8 @@ export interface CliOptions extends AddressSources {
 
 export async function runCli(options: CliOptions): Promise<number> {
   const code = await runCommand(options);
-  // `backup list` is a valid command line, for a stack named list, so its hint has to wait until it has failed.
+  // `backup list` is a valid command line, for a stack named list, so `backups list` is suggested only after the
+  // command has failed.
   const [first = '', second = ''] = findPositionalIndexes(options.argv).map((index) => options.argv[index]);
   const intended = code !== EXIT.done && isCommand(first) ? suggestSubcommand(first, second) : undefined;
   if (intended) options.io.log(`did you mean \`windlass ${intended}\`?`);

@@ -142,7 +142,10 @@ export interface Command {
   readonly arity: readonly [number, number];
   /** The formats that `-o` accepts. The default is `json` only. */
   readonly outputs?: readonly string[];
-  /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
+  /**
+   * Set for commands that make changes: the first termination signal lets running steps finish instead of cancelling
+   * them.
+   */
   readonly drains?: boolean;
   /** With `drains`, the message at the first signal. It replaces the advice to run the command again to continue. */
   readonly stopNotice?: string;

@@ -8,7 +8,10 @@ const MAX_RSS_GROWTH = 1.5;
 const BASELINE_DECAY = 0.7;
 /** While the event loop is busier than this, the burst has not ended. */
 const MAX_UTILIZATION = 0.5;
-/** A small young generation promotes short-lived objects. In a heap of this size, collecting them costs more than it saves. */
+/**
+ * Above this heap size, V8's young generation may grow again. A small one promotes short-lived objects to the old
+ * generation, and collecting them from a large heap costs more than it saves.
+ */
 const LARGE_HEAP_BYTES = 192 * 1024 * 1024;
 
 /**
@@ -27,7 +30,8 @@ export function keepHeapSmall(): void {
     setFlagsFromString(`--semi-space-growth-factor=${isLarge ? 2 : 1}`);
     const { utilization } = performance.eventLoopUtilization(lastCheck);
     lastCheck = performance.eventLoopUtilization();
-    // This collection takes seconds in a large fleet, and discards compiled code that the running work needs.
+    // The forced garbage collection is skipped while the controller is busy. It takes seconds in a large fleet, and
+    // discards compiled code that the running work needs.
     if (utilization > MAX_UTILIZATION) return;
     // Decay the baseline, because it may have been measured during a burst.
     baselineBytes *= BASELINE_DECAY;

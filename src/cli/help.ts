@@ -90,7 +90,10 @@ export function formatGroupHelp(name: string, group: readonly Command[]): string
   ].join('\n');
 }
 
-/** Programs read a command's flags from `--help`, so a pipe gets a row for each global one too. */
+/**
+ * Formats the help of one command. Programs read a command's flags from `--help`, so piped output also has a row for
+ * each global flag.
+ */
 export function formatCommandHelp(command: Command, isPiped = false): string {
   const outputs = command.outputs ?? ['json'];
   const globalFlags = [

@@ -186,7 +186,7 @@ export class Io implements Painter {
 
   #write(stream: NodeJS.WriteStream, text: string): void {
     if (this.#closedStreams.has(stream)) return;
-    // Nothing is painted for a pipe, so any colour in it comes from outside.
+    // Windlass does not colour output for a pipe, so any colour code in it comes from the remote server and is removed.
     const redacted = this.#redact(this.#sanitisesPipes && !stream.isTTY ? text.replace(ESCAPES, '') : text);
     // Always sanitise stderr, because people read it even when it is redirected. Piped stdout stays unchanged.
     stream.write(`${stream.isTTY || stream === this.#err ? stripControlCharacters(redacted) : redacted}\n`);

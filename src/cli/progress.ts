@@ -44,7 +44,7 @@ function createActivityObserver(io: Io): Observer {
     onTargetStart: (_phase, stack) => void running.set(stack, { sinceMs: Date.now(), lastLine: '' }),
     onNote(_phase, stack, step, _slot, line) {
       const state = running.get(stack);
-      // The replicas of a service announce the same change.
+      // Each replica of a service announces the same change, so a repeated line is dropped.
       if (!state || line === state.lastLine || isRedundantProgress(step, line)) return;
       state.lastLine = line;
       print(`${stack}: ${oneLine(line)}`);

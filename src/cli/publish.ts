@@ -1,4 +1,4 @@
-// Shared by the signing commands: pushes statements, and says whether they are published.
+// Shared by the signing commands: pushes the signed commits and tags, and says whether they are published.
 
 import type { CloneRemote, CloneService, PushInput } from '../app/clone/clone-service.ts';
 import { UsageError } from '../core/usage-error.ts';
@@ -49,7 +49,7 @@ export async function publish(remote: CloneRemote | null, input: PushInput): Pro
   return { state: isPushed ? 'published' : 'failed', remote: name, command, log };
 }
 
-/** `next` replaces the git command as the advice for an unpublished statement. */
+/** Formats the result of a push. If nothing was published, it advises `next`, which defaults to the git command. */
 export function formatPublication(
   painter: Painter,
   { state, remote, command, log }: Publication,

@@ -1,4 +1,5 @@
-// Decides whether a command answers from this machine's state or from the controller's status document.
+// Decides whether a command answers from this machine's state or from the status document, which the controller
+// publishes in the git repository.
 import type { CloneService } from '../app/clone/clone-service.ts';
 import type { HostFacts } from '../app/published/inspect-host.ts';
 import { Fault } from '../core/fault.ts';
@@ -27,7 +28,7 @@ export const namesStateDirectory = ({ flags }: CommandContext): boolean =>
 const isConfigured = (context: CommandContext, host: HostFacts): boolean =>
   host.isUsed || host.hasSource || namesStateDirectory(context);
 
-/** Reads the document and logs its age or its problem. Returns null if this machine's own state applies. */
+/** Reads the status document and logs its age or its problem. Returns null if this machine's own state applies. */
 export async function lookUpPublished(
   context: CommandContext,
   hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
@@ -74,8 +75,9 @@ async function readLookup(
 }
 
 /**
- * Returns null if the local store applies. `archives` is null if there is no document, but this machine has a
- * state directory to list. Otherwise a missing list throws STATUS_UNKNOWN.
+ * Reads the list of archives from the status document. Returns null if the local store should be listed instead.
+ * `archives` is null if there is no document, but this machine has a state directory to list. In any other case, a
+ * missing list throws STATUS_UNKNOWN.
  */
 export async function findPublishedArchives(
   context: CommandContext,

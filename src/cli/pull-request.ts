@@ -20,7 +20,9 @@ export interface PullRequestInput {
 
 export type PullRequestOutcome =
   | { readonly state: 'open'; readonly url: string }
-  /** `manual` means that there is no way to open one from here, and `failed` that the forge was asked in vain. */
+  /**
+   * `manual` means that no pull request can be opened from here, and `failed` that the call to the forge has failed.
+   */
   | { readonly state: 'manual' | 'failed'; readonly why: string; readonly next: string };
 
 /** `pullRequest` is null if the push failed. */

@@ -4,17 +4,23 @@ import { type Command, type Flags, type ServerOptions, textFlag } from './comman
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** These choose the state, the source or the engine, which a remote controller has chosen itself. */
+/**
+ * The flags that --server refuses. They choose the state, the source or the engine, which a remote controller has
+ * chosen itself.
+ */
 const LOCAL_FLAGS = ['source', 'ref', 'state', 'overlay', 'config', 'host', 'settle'];
 export const SERVER_FLAGS = ['server', 'token-file', 'ca-file'];
-/** These only print built-in text, and shell profiles run them with WINDLASS_SERVER set. */
+/**
+ * The commands that ignore WINDLASS_SERVER. They only print built-in text, and shell profiles run them with that
+ * variable set.
+ */
 const STATELESS_COMMANDS = ['completion', 'explain', 'schema'];
 
 /** Returns the address of the server, or null if the command runs locally. */
 export function selectServer(command: Command, flags: Flags, env: Environment): string | null {
   const name = command.path.join(' ');
   const flag = textFlag(flags, 'server');
-  // An unset shell variable in `--server "$URL"` must not turn the command on this machine.
+  // An unset shell variable in `--server "$URL"` must not make the command run on this machine.
   if (flag === '') throw new UsageError('--server takes an address such as https://windlass.example.org');
   const address = flag ?? (STATELESS_COMMANDS.includes(name) ? '' : (env['WINDLASS_SERVER'] ?? ''));
   if (address === '') {

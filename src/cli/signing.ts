@@ -71,7 +71,7 @@ export function instantFlag(flags: Flags, name: string, nowMs: number): number |
   return timeMs;
 }
 
-/** Reads a flag whose text goes into a statement, and so must be one line of visible characters. */
+/** Reads a flag whose text goes into a signed message, and so must be one line of visible characters. */
 export function singleLineFlag(flags: Flags, name: string): string | undefined {
   const text = textFlag(flags, name);
   if (text === undefined) return undefined;

@@ -1,4 +1,5 @@
-// Replaces the stack addresses on a command line (`root`, `NAME@NODE`, bare names) with stack IDs before the command runs.
+// Replaces the stack addresses on a command line (`root`, `NAME@NODE`, bare names) with stack IDs before the command
+// runs.
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { AddressOptions } from '../app/stacks/address.ts';
 import { Fault } from '../core/fault.ts';
@@ -29,7 +30,8 @@ export async function resolveStackArguments(
   sources: AddressSources,
   remote: SharedServices | null = null,
 ): Promise<CommandInput> {
-  // A request is signed as written, and often away from the controller, where only `root` needs its state.
+  // A request keeps the stack address as written, because it is often signed away from the controller. Only `root`, the
+  // alias of the project in the repository's root folder, is looked up in the controller's state.
   const isRequest = command.path[0] === 'request';
   let opened: Promise<OpenedApp | null> | undefined;
   let hasNodes: Promise<boolean> | undefined;
@@ -76,7 +78,10 @@ export async function resolveStackArguments(
   }
 }
 
-/** The command reports the same failure if it needs the state directory or the repository. */
+/**
+ * Ignores a failure to open the state directory or the repository. If the command needs them, it reports the same
+ * failure itself.
+ */
 function ignoreReportedError(error: unknown): null {
   if (error instanceof Fault || error instanceof UsageError) return null;
   throw error;

@@ -21,7 +21,10 @@ export const suggestCommand = (word: string): string | undefined =>
   findClosestMatch(word, COMMANDS.flatMap(listCommandNames)) ??
   undefined;
 
-/** Looks for `word` in the group, in its singular or plural twin, and among the requests, as for `backup restore`. */
+/**
+ * Suggests a subcommand for `windlass GROUP WORD`. It looks in that group, in the group's singular or plural form
+ * (`backup` and `backups`), and under `request`, so that `backup restore` leads to `request restore`.
+ */
 export function suggestSubcommand(group: string, word: string): string | undefined {
   const verb = word === 'ls' ? 'list' : word;
   const twin = group.endsWith('s') ? group.slice(0, -1) : `${group}s`;

@@ -31,15 +31,15 @@ export class ActiveDeploys {
     return this.#deploying.has(stack);
   }
 
-  /** Whether the stack is being deployed from another declaration than this one. */
+  /** Whether the stack's running deploy started from other files or settings than those of `stack`. */
   isOutdated(stack: LoadedStack): boolean {
     const running = this.#deploying.get(stack.name);
     return running !== undefined && running.declaration !== digestDeclaration(stack);
   }
 
   /**
-   * Runs `work` as the stack's deploy. Its signal is aborted when the declaration is no longer that of `snapshot`, which
-   * is the commit that was reconciled, even if a rollback or heal deploys an older one.
+   * Runs `work` as the stack's deploy. Its signal is aborted when a newer commit declares the stack differently than
+   * `snapshot` does. `snapshot` is the commit that was reconciled, even if a rollback or heal deploys an older one.
    */
   async track<T>(name: string, snapshot: FleetSnapshot, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
     const superseded = new AbortController();
@@ -70,7 +70,10 @@ export class ActiveDeploys {
     );
   }
 
-  /** Whoever rolls back must not have to wait until the rejected version has timed out. */
+  /**
+   * Cancels the stack's running deploy if a new rollback was requested, so that the operator need not wait until the
+   * rejected version has timed out.
+   */
   supersedeIfRolledBack(name: string): void {
     const running = this.#deploying.get(name);
     const rollback = running ? this.#findRollback(name) : null;

@@ -40,7 +40,10 @@ export class ActiveRevision {
     recordPendingRestores(this.#deps, this.#pendingRestores);
   }
 
-  /** The hold that a restore leaves has no effect on a stack that git does not declare. */
+  /**
+   * Returns the hold that blocks the stack's deploy, if any. The hold that a restore leaves is ignored for a stack that
+   * a request created and git does not declare.
+   */
   findHold(stack: LoadedStack, restoring?: readonly RestoreRecord[]): Hold | null {
     const hold = findDeployHold(this.#deps, stack, this.#pendingRestores, restoring);
     return hold !== null && isRestoredHold(hold) && this.isRequestStack(stack.name) ? null : hold;

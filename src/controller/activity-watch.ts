@@ -14,14 +14,17 @@ export const getLeaseRetryMs = (deps: Dependencies, stack: string): number =>
 
 export class ActivityWatch {
   readonly #scope: ControllerScope;
-  /** By stack, the result of `mark` that its last reconcile saw. */
+  /** For each watched stack, the result of `mark` that its last reconcile saw. */
   readonly #marks = new Map<string, string>();
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
   }
 
-  /** The result changes whenever work gets in the stack's way, stops or starts services, or leaves. */
+  /**
+   * Returns a fingerprint of the backups and rehearsals that block the stack. It changes whenever one of them begins to
+   * block the stack, stops or starts services, or ceases to block it.
+   */
   mark(stack: string): string {
     const inTheWay = listActivities(this.#scope.deps, stack).filter(({ isInTheWay }) => isInTheWay);
     return inTheWay.map(({ instance, stopped = [] }) => [instance, ...stopped].join(' ')).join('\n');
@@ -30,7 +33,7 @@ export class ActivityWatch {
   queueOnChange(stack: string, mark: string): void {
     const isWatched = this.#marks.has(stack);
     this.#marks.set(stack, mark);
-    // The status has its own time for the next check, so a watch that fails only delays the stack.
+    // An error of the watch is ignored. The stack's next reconcile is scheduled anyway, so the stack is only delayed.
     if (!isWatched) this.#watch(stack).catch(() => {});
   }
 

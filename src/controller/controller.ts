@@ -53,7 +53,7 @@ export interface ControllerOptions {
   readonly pollMs: number | null;
   /** The times of additional fetches, each followed by a full resync. */
   readonly schedule?: ZonedSchedule;
-  /** Each delivery causes a fetch. If `pollMs` is null, it only updates the pull requests. */
+  /** Each webhook delivery causes a fetch. If `pollMs` is null, it only updates the pull requests. */
   readonly webhooks?: WebhookInbox;
   /** The interval of the full resync, which runs regardless of events. */
   readonly intervalMs: number;
@@ -63,9 +63,15 @@ export interface ControllerOptions {
   readonly onTiming?: (timing: WorkTiming) => void;
 }
 
-/** The most stacks of a node reconciled at once, including waiting ones. Only `concurrency` of them change its engine. */
+/**
+ * The most stacks of one node that are reconciled at once, including those that wait. Only `concurrency` of them change
+ * the node's engine at a time.
+ */
 const MAX_IN_FLIGHT = 64;
-/** Each stack in flight costs memory and a lease. Above this total, every node keeps only a small share of its own. */
+/**
+ * Each stack that is being reconciled costs memory and a lease. Once all nodes together reach this number, a node
+ * starts another reconcile only if it runs fewer than `concurrency`.
+ */
 const MAX_TOTAL_IN_FLIGHT = 256;
 /** The heartbeat lets other processes notice soon that the controller was killed. */
 const HEARTBEAT_MS = 5_000;
@@ -75,7 +81,8 @@ const OUTCOME_CHECK_MS = 5_000;
 
 export class Controller {
   /**
-   * Aborts with LOCK_HELD or CONTROLLER_REPLACED when another controller takes over. All work is aborted; call `stop` next.
+   * Aborts with LOCK_HELD or CONTROLLER_REPLACED when another controller takes over. All work is aborted; call `stop`
+   * next.
    */
   readonly replaced: AbortSignal;
   readonly #lease: ControllerLease;
@@ -203,7 +210,8 @@ export class Controller {
         await this.#selfBackup.finish(true);
         await (await this.#createPullRequestReporter())?.runOnce();
       });
-      // Other commands see a running controller, and wait for it to acknowledge their triggers.
+      // A single pass also watches for triggers, such as that of `windlass reconcile`. Other commands see a running
+      // controller, and wait for it to acknowledge them.
       this.#loops.push(
         finished,
         watchTriggers(this.#scope, this.#deploys, (trigger) => this.#refresh(trigger)),
@@ -213,7 +221,9 @@ export class Controller {
     });
   }
 
-  /** Also covers startup recovery and a graceful shutdown, which can both take minutes. */
+  /**
+   * Renews the controller's lease, also during startup recovery and a graceful shutdown, which can both take minutes.
+   */
   async #renewLeaseUntilStopped(): Promise<void> {
     const { deps, reporter } = this.#scope;
     const signal = AbortSignal.any([this.#stopped.signal, this.replaced]);
@@ -227,17 +237,21 @@ export class Controller {
     }
   }
 
-  /** If there are several nodes, each recovers when it first answers. */
+  /**
+   * Starts to finish the work that a crash interrupted. If there are several nodes, each recovers when it first
+   * answers.
+   */
   async #startRecovery(): Promise<void> {
     const { deps } = this.#scope;
-    // The resync picks these stacks up again, because their attempts are stored.
+    // The runs that a crash left open are closed. The resync picks their stacks up again, because their unfinished
+    // deploys are stored.
     closeRunsAtStartup(deps, (stack) => isLocked(deps, stack));
     abandonInterruptedDrills(deps);
     for (const node of this.#nodes.all) {
       await node.start();
       if (!node.scope.isOnlyNode) continue;
       await cleanUpDrills(node.scope);
-      // The other stacks are reconciled meanwhile.
+      // Interrupted restores resume in the background, so that the other stacks are reconciled meanwhile.
       void node.recovery.resumeRestores();
     }
   }
@@ -267,7 +281,8 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      // A copy under an upload limit can take days, and must not keep the other replicas waiting.
+      // Each replica has its own loop, because an upload under a rate limit can take days and must not delay the
+      // others.
       ...(archives?.replicas ?? []).map(({ name }) =>
         poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue(name)),
       ),
@@ -298,7 +313,10 @@ export class Controller {
     return this.#source.isReachable;
   }
 
-  /** After the last receiver was removed, one more start deletes the stored state of notifications. */
+  /**
+   * Returns null if no receiver of notifications is configured. After the last receiver was removed, the next start
+   * still creates a notifier, which deletes the stored state of notifications.
+   */
   async #createNotifier(): Promise<Notifier | null> {
     const { receivers = [], state } = this.#scope.deps;
     if (receivers.length === 0 && state.notify.cursor.get() === null) return null;

@@ -1,4 +1,5 @@
-// Holds a deploy back until its dependencies and its earlier copies are deployed, and requeues it when they are.
+// Holds a deploy back until its dependencies and its earlier copies are deployed, and requeues it when they are. A
+// stack that runs on several nodes has one copy on each, and the copies are deployed in order.
 import type { Dependency } from '../core/plan/dependencies.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Condition } from '../core/status/condition.ts';
@@ -26,14 +27,20 @@ export class DependencyGate {
   readonly #waiting = new Map<string, Blocker>();
   /** The keys of `#waiting`, by the stack that they wait for. */
   readonly #dependents = new Map<string, Set<string>>();
-  /** For each copy, the desired state for which its earlier copies were last queued. */
+  /**
+   * For a stack on several nodes: by stack ID, the digest of the desired state for which the stack was last queued on
+   * the nodes that deploy it earlier.
+   */
   readonly #announced = new Map<string, string>();
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
   }
 
-  /** Returns the first earlier copy or dependency that is not ready yet, or null. */
+  /**
+   * Returns the first thing that the deploy must wait for, or null: the same stack on a node that deploys it earlier,
+   * or a dependency that is not ready yet.
+   */
   findBlocker(evaluated: EvaluatedStack): Blocker | null {
     const copy = this.#findUnreadyCopy(evaluated);
     if (copy) return copy;
@@ -54,7 +61,10 @@ export class DependencyGate {
     this.#dependents.set(blocker.provider, (this.#dependents.get(blocker.provider) ?? new Set<string>()).add(stack));
   }
 
-  /** Call after each reconcile of `provider`. Even a failed deploy may have created the missing network or volume. */
+  /**
+   * Requeues the stacks that wait for `provider` and may go on. Call this after each reconcile of `provider`, because
+   * even a failed deploy may have created the network or volume that they lack.
+   */
   release(provider: string): void {
     for (const stack of [...(this.#dependents.get(provider) ?? [])]) {
       const blocker = this.#waiting.get(stack);
@@ -63,7 +73,10 @@ export class DependencyGate {
     }
   }
 
-  /** Call this when the status of a node's stacks has changed without a reconcile. */
+  /**
+   * Requeues the stacks on other nodes that wait for a stack of `node`. Call this when the status of that node's stacks
+   * has changed without a reconcile.
+   */
   releaseOtherNodes(node: string): void {
     for (const [stack, blocker] of [...this.#waiting]) {
       if (getNodeName(blocker.provider) !== node || getNodeName(stack) === node) continue;
@@ -71,7 +84,10 @@ export class DependencyGate {
     }
   }
 
-  /** A copy is requeued whatever became of the earlier one, so that its status gives the reason. */
+  /**
+   * A stack that waits for its own deploy on an earlier node is requeued even if that deploy failed, so that its status
+   * gives the reason.
+   */
   #requeue(stack: string, { provider, earlierCopy }: Blocker): void {
     this.setBlocker(stack, null);
     if (earlierCopy) this.#scope.queue.hint(stack, `rollout after ${provider}`);
@@ -88,7 +104,8 @@ export class DependencyGate {
       const declared = snapshot.fleet.stacks.get(copy);
       return nodes.hasOutage(getNodeName(copy)) || (declared !== undefined && revision.findHold(declared) !== null);
     });
-    // A changed secret or host file comes without a commit, and this node may be the first to notice it.
+    // The stack is queued on its earlier nodes too, because a changed secret or host file comes without a commit, and
+    // this node may be the first to notice it.
     if (this.#announced.get(name) !== resolved.desired.digest)
       for (const copy of copies) if (!queue.isBusy(copy.stack)) queue.hint(copy.stack, `rollout before ${name}`);
     this.#announced.set(name, resolved.desired.digest);
@@ -102,7 +119,10 @@ export class DependencyGate {
     return null;
   }
 
-  /** The status of a busy stack may describe an older commit, and so may that of a stack on a slower node. */
+  /**
+   * Whether `dependent` must still wait for `provider`. A Ready status is not enough if the provider is queued or being
+   * reconciled, or if it is on a slower node, because that status may describe an older commit.
+   */
   #isBlocking(dependent: string, { provider, dependency }: Blocker): boolean {
     const { queue, revision } = this.#scope;
     if (queue.isBusy(provider)) return true;

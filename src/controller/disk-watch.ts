@@ -7,7 +7,7 @@ import type { WatchedDisk } from '../ports/disks.ts';
 import type { ControllerScope } from './scope.ts';
 
 const LOCAL_INTERVAL_MS = 10_000;
-/** Another host's disk takes a helper container or a connection. */
+/** Another host's disk is measured less often, because that needs a helper container or a connection. */
 const REMOTE_INTERVAL_MS = 5 * 60_000;
 const RETRY_MS = 60_000;
 const SINGLE_PASS_MS = 15_000;
@@ -22,7 +22,7 @@ export class DiskWatch {
     this.#disks = scope.deps.disks?.all ?? [];
   }
 
-  /** A disk whose last measurement failed has none. */
+  /** The latest reading of each disk. A disk whose last measurement failed is left out. */
   get readings(): readonly DiskReading[] {
     return this.#disks.flatMap((disk) => this.#readings.get(disk) ?? []);
   }

@@ -1,4 +1,5 @@
-// Acts on the evaluations of a pass: updates the status of the stacks that need no work, and queues the others.
+// Acts on a pass, which compares stacks with one observation of the engine: updates the status of the stacks that need
+// no work, and queues the others.
 import type { Fault } from '../core/fault.ts';
 import { bindRestoreHolds, findBoundHold } from '../operations/reconcile/bound-holds.ts';
 import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
@@ -21,7 +22,7 @@ export interface Pass {
   readonly trigger: string;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
-  /** The queue's mark before the observation. */
+  /** The result of `queue.mark()` before the engine was observed. It tells which reconciles have ended since. */
   readonly mark: number;
 }
 
@@ -59,7 +60,10 @@ export class Dispatcher {
     return due;
   }
 
-  /** Pass all due stacks in one call, so that none of them starts before its providers are queued. */
+  /**
+   * Queues the stacks that need work. Pass them all in one call, so that none starts before the stacks that it depends
+   * on are queued.
+   */
   queue({ trigger }: Pass, due: readonly StackEvaluation[]): void {
     for (const evaluation of due) {
       const fault = evaluation.kind === 'refused' ? evaluation.fault : null;
@@ -68,7 +72,7 @@ export class Dispatcher {
     }
   }
 
-  /** Returns whether the stack is due. */
+  /** Returns whether the stack needs a reconcile. If it is idle and needs none, this updates its status. */
   #reportUnlessDue(evaluation: StackEvaluation, restoring: readonly RestoreRecord[]): boolean {
     const { deps, revision, queue, reporter } = this.#scope;
     const { name } = evaluation;

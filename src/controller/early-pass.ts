@@ -15,7 +15,10 @@ import type { Dispatcher } from './dispatcher.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { NodeScope } from './scope.ts';
 
-/** With more stacks, resolving them takes far longer than the rest of a resync. */
+/**
+ * If a commit changes more stacks than this, they are left to the resync. Resolving them then takes far longer than the
+ * rest of the resync, so an early pass would gain little.
+ */
 const MAX_EARLY_STACKS = 32;
 
 export interface EarlyPassParts {
@@ -38,7 +41,10 @@ export class EarlyPass {
     this.#parts = parts;
   }
 
-  /** Does nothing unless the snapshot is new. */
+  /**
+   * Starts to evaluate the stacks that the accepted commit changes. Does nothing if it was already called for that
+   * commit.
+   */
   start(trigger: string): void {
     const { revision, reporter, headStart, stop, node } = this.#scope;
     const { snapshot } = revision;
@@ -85,11 +91,12 @@ export class EarlyPass {
     if (!evaluations?.[0] || revision.snapshot !== snapshot || !monitor.isReachable) return [];
     for (const name of names) {
       dispatcher.conflicts.delete(name);
-      // A running reconcile reports on an older commit.
+      // A busy stack is queued again, because its running reconcile reports on an older commit.
       if (queue.isBusy(name)) queue.hint(name, trigger);
     }
     const due = dispatcher.reportIdle(pass, evaluations);
-    // A reconcile also observes and then resolves, so this observation is as recent as its own would be.
+    // The queued reconciles reuse this observation of the engine. A reconcile also observes first and then resolves the
+    // stack, so this observation is as recent as its own would be.
     monitor.shareObservation(
       evaluations[0].index,
       undisturbed.filter((name) => !queue.hasEndedSince(name, pass.mark)),
@@ -105,7 +112,8 @@ export class EarlyPass {
   async #evaluate(snapshot: FleetSnapshot, names: readonly string[]): Promise<readonly EvaluatedStack[] | null> {
     const { deps, ctx, node, abort } = this.#scope;
     const outgoing = listOutgoingStacks(deps, snapshot.fleet);
-    // Renames and handovers are decided together with the prune.
+    // If a stack has left git, a changed stack may be its new name or take over its resources. The resync decides that
+    // together with the prune.
     if (filterOutgoing(outgoing, node).pruned.length > 0) return null;
     const index = assumeEmptyEngine(await this.#parts.monitor.observeStacks(names));
     if (index.observed.engineFault || index.observed.swarmFault) return null;

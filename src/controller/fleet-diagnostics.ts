@@ -6,11 +6,11 @@ import type { ControllerScope } from './scope.ts';
 
 const MAX_EVENTS = 20;
 
-/** Each is reported once, also across restarts. */
+/** Emits an event for each new diagnostic. A diagnostic is reported only once, also across restarts. */
 export function reportFleetDiagnostics({ deps, reporter }: ControllerScope, { diagnostics }: LoadedFleet): void {
   const { reportedDiagnostics } = deps.state.source;
   const reported = new Set(reportedDiagnostics.get(deps.source.spec.name));
-  // A file whose stack has an uncertain name is reported for that stack.
+  // NAME_UNKNOWN is left out, because the status of the stack whose name is uncertain already reports that file.
   const current = diagnostics.filter(({ severity, code }) =>
     severity === 'error' ? code !== 'NAME_UNKNOWN' : code === 'PROJECT_SKIPPED' || code === 'FILE_IGNORED',
   );

@@ -1,10 +1,14 @@
-// Pauses the resyncs until a new commit's containers have started, because they share the thread and the engine with it.
+// Gives a new commit a head start: resyncs pause until its containers have started, because they would compete with its
+// deploys for the event loop and the engine.
 import { setImmediate } from 'node:timers/promises';
 import { waitAtMost } from '../core/async/race.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Clock } from '../ports/clock.ts';
 
-/** Work that takes longer is waiting for a remote, an image or a hook, and does not need the thread. */
+/**
+ * The longest pauses for a fetch and for deploys. Work that takes longer is waiting for a remote, an image or a hook,
+ * and does not need the event loop.
+ */
 const MAX_FETCH_MS = 500;
 const MAX_DEPLOY_MS = 1_000;
 /** How many stacks a resync handles between two pauses. */
@@ -26,7 +30,9 @@ export class HeadStart {
     return fetch;
   }
 
-  /** Lasts until the stacks are known, and `end` has been called for each. */
+  /**
+   * Pauses the resyncs until `stacks` has resolved and `end` has been called for each stack, or for `MAX_DEPLOY_MS`.
+   */
   giveToDeploys(stacks: Promise<readonly string[]>): void {
     const waitForEnd = (stack: string): Promise<void> => {
       this.end(stack);
@@ -44,7 +50,10 @@ export class HeadStart {
     this.#stacks.delete(stack);
   }
 
-  /** After the converge step, a deploy only waits and needs no head start. */
+  /**
+   * Returns an observer that ends the stack's head start after the `converge` step, which starts the containers. From
+   * then on, the deploy only waits.
+   */
   observe(stack: string): Observer {
     return {
       onStepEnd: (_phase, _target, step) => {
@@ -58,7 +67,10 @@ export class HeadStart {
     await Promise.all(this.#deploys);
   }
 
-  /** Between the slices, other work gets the thread. */
+  /**
+   * Yields `items` in slices. Between two slices, it lets other work run and waits for any fetch or deploy that has a
+   * head start.
+   */
   async *slice<T>(items: readonly T[]): AsyncIterable<readonly T[]> {
     for (let start = 0; start < items.length; start += SLICE_SIZE) {
       if (start > 0) {

@@ -1,5 +1,5 @@
-// Keeps the health of a node's deployed stacks current, whatever their reconciles do or fail to do, and counts their crashes.
-// It observes the engine only for the stacks that no reconcile has looked at since they changed.
+// Keeps the health of a node's deployed stacks current, whatever their reconciles do or fail to do, and counts their
+// crashes. It observes the engine only for the stacks that no reconcile has looked at since they changed.
 import { raceAbort } from '../core/async/race.ts';
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
@@ -52,7 +52,10 @@ export class HealthWatch {
     await Promise.all(this.#explaining.values());
   }
 
-  /** For a single pass, which watches nothing: judges the stacks that it has missed, and explains the outages. */
+  /**
+   * For `run --once`, which watches no events: checks the stacks whose health the pass has not judged, and stores the
+   * health check output of those that are down.
+   */
   async checkOnce(): Promise<void> {
     const { deps, node } = this.#scope;
     const isDue = (stack: string): boolean => {
@@ -63,7 +66,9 @@ export class HealthWatch {
     await Promise.all(this.#explaining.values());
   }
 
-  /** Without a revision there is no resync that would judge the stacks. */
+  /**
+   * Schedules a health check of all stacks. It is used while no commit is accepted, because no resync judges them then.
+   */
   checkSoon(): void {
     for (const stack of this.#listStacks()) this.noteChange(stack);
   }
@@ -78,7 +83,10 @@ export class HealthWatch {
     this.#changes.set(stack, { firstMs: this.#changes.get(stack)?.firstMs ?? nowMs, lastMs: nowMs });
   }
 
-  /** Only an event has the exit code of a container that its restart policy has started again. */
+  /**
+   * Records a container event and counts a crash. Only the event has the exit code of a container that its restart
+   * policy has started again.
+   */
   noteEvent(stack: string, event: EngineEvent): void {
     try {
       const applied = this.#findApplied(stack);
@@ -130,7 +138,8 @@ export class HealthWatch {
     }
     for (const [stack, { atMs, isProvisional }] of judgements) {
       if (!isProvisional) continue;
-      // Frequent reconciles keep the judgement fresh, but neither log nor explain an outage.
+      // During an outage and its recovery, only this watch's own checks count as recent. Reconciles also judge the
+      // health, but they neither log an outage nor store the output of its health check.
       const { outage, owesRecovery } = readHealthRecord(deps, stack);
       const lastMs = outage || owesRecovery ? (this.#checkedAtMs.get(stack) ?? 0) : atMs;
       if (Math.abs(nowMs - lastMs) >= RECHECK_MS) due.add(stack);
@@ -146,7 +155,7 @@ export class HealthWatch {
       const stacks = select();
       const deployed = stacks.filter((stack) => this.#findApplied(stack));
       for (const stack of stacks) if (!deployed.includes(stack)) getJudgements(deps, node).delete(stack);
-      // Another manager may stand in for a Swarm.
+      // The stacks are checked even while the node is down if it uses Swarm, because another manager may answer.
       if (deployed.length === 0 || (this.#hasOutage() && !ctx.observer.usesSwarm())) return;
       const desired = deployed.flatMap((stack) => this.#findApplied(stack)?.desired ?? []);
       const observed = await raceAbort(ctx.observer.observeStacks(desired), stop).catch(ignoreFault);
@@ -171,7 +180,10 @@ export class HealthWatch {
     return this.#findApplied(stack) && updateHealth(deps, stack, index, stopGraceMs);
   }
 
-  /** The start and the end of a crash loop bring no engine event of their own. */
+  /**
+   * Queues the stack if its Ready condition contradicts its health. The start and the end of a crash loop bring no
+   * engine event that would queue it.
+   */
   #reconcileIfMisreported(stack: string, { state }: HealthSummary): void {
     const { revision, queue } = this.#scope;
     const reason = this.#readReadyReason(stack);
@@ -179,7 +191,10 @@ export class HealthWatch {
     if (isMisreported && revision.isManaged(stack) && queue.failures(stack) === 0) queue.hint(stack, 'health');
   }
 
-  /** A change of Ready has an event of its own, but Ready may be about something else. */
+  /**
+   * Emits the events for a lasting outage and for its end. A change of the Ready condition has its own event, but that
+   * condition may be reporting another problem and so miss the outage.
+   */
   #logOutage(stack: string, { state, reason = 'Unhealthy', detail }: HealthSummary): void {
     const { deps, reporter } = this.#scope;
     const { outage, hasEvent, owesRecovery, isOnProbation } = readHealthRecord(deps, stack);
@@ -199,7 +214,9 @@ export class HealthWatch {
     if (isNews) reporter.emit(stack, 'warning', reason, detail);
   }
 
-  /** Stores the output of a failing health check. Its redaction may wait for the vault, so the watch goes on meanwhile. */
+  /**
+   * Stores the output of a failing health check. Its redaction may wait for the vault, so the watch goes on meanwhile.
+   */
   #explainOutage(stack: string, index: ObservedIndex): void {
     const { deps, ctx, reporter, stop } = this.#scope;
     const { outage } = readHealthRecord(deps, stack);

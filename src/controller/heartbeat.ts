@@ -11,7 +11,7 @@ import type { ControllerScope } from './scope.ts';
 import type { SourceReconciler } from './source-reconciler.ts';
 
 const PROBE_TIMEOUT_MS = 10_000;
-/** A single pass may be a day from the next, so one lost ping would raise the alarm. */
+/** `run --once` retries its ping, because the next run may be a day away, and one lost ping would raise the alarm. */
 const SINGLE_PASS_ATTEMPTS = 3;
 const RETRY_MS = 1_000;
 
@@ -65,7 +65,10 @@ export class Heartbeat {
     }
   }
 
-  /** It waits for the fetch and the resyncs that are running, so one that hangs holds the ping back. */
+  /**
+   * Returns why no ping may be sent, or null. It waits for the running fetch and resyncs, so that a hanging one holds
+   * the ping back.
+   */
   async #findObstacle(): Promise<string | null> {
     const { deps, ctx, revision, stop } = this.#scope;
     const { source, nodes, lease } = this.#parts;

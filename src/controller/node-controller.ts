@@ -141,7 +141,10 @@ export class NodeController {
     return this.resync.isRunning || !this.scope.queue.isIdle(this.scope.node);
   }
 
-  /** Whether a wait for the node outlasts an outage of its engine: no other node is held up, or its Swarm stacks go on. */
+  /**
+   * Whether callers keep waiting for this node's work during an outage of its engine. They do if it is the only node,
+   * so that no other is held up, or if its Swarm stacks can go on through another manager.
+   */
   get isAlwaysAwaited(): boolean {
     const { deps, node, isOnlyNode } = this.scope;
     return isOnlyNode || deps.nodeConnections?.get(node)?.hasOtherManagers === true;
@@ -163,7 +166,9 @@ export class NodeController {
     await this.scope.queue.idle(this.scope.node);
   }
 
-  /** Call this after the stop signal. Work on a node that does not answer is cancelled, and the next start resumes it. */
+  /**
+   * Call this after the stop signal. Work on a node that does not answer is cancelled, and the next start resumes it.
+   */
   async stop(): Promise<void> {
     const { deps, queue, node, isOnlyNode, abort } = this.scope;
     const finished = queue.idle(node).then(() => Promise.allSettled([...this.#loops, this.idle()]));
@@ -177,7 +182,10 @@ export class NodeController {
     }
   }
 
-  /** Quiesced services must not wait for the first fetch. If this fails, the node's first resync starts the recovery. */
+  /**
+   * Starts the crash recovery at once, so that services that an interrupted backup left stopped need not wait for the
+   * first fetch. If this fails, the node's first resync starts the recovery.
+   */
   async #recoverIfReachable(): Promise<void> {
     try {
       await stopReplacedCopies(this.scope.ctx, await this.monitor.observe([]), this.scope.abort);

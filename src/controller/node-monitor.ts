@@ -31,10 +31,15 @@ const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((acti
  */
 const RESYNC_EVENTS =
   /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import)|container (connected|overflow|unreadable))/;
-/** While this many stacks of a node are queued or running, the resync for such an event waits. */
+/**
+ * While this many stacks of a node are queued or running, the resync that one of `RESYNC_EVENTS` asks for is put off.
+ */
 const MIN_BURST_STACKS = 8;
 const BURST_CHECK_MS = 1_000;
-/** Slow hooks or backups can keep a node busy for hours, and the event may be the only sign of drift. */
+/**
+ * The longest time for which busy stacks put that resync off. Slow hooks or backups can keep a node busy for hours, and
+ * the event may be the only sign of drift.
+ */
 const MAX_BURST_WAIT_MS = 60_000;
 
 export interface NodeListener {
@@ -106,7 +111,10 @@ export class NodeMonitor {
     }
   }
 
-  /** Every deploy causes such events, so a resync for each would evaluate the whole node once per deployed stack. */
+  /**
+   * Runs one resync for a burst of network and image events. Every deploy causes such events, so a resync for each
+   * would evaluate the whole node once per deployed stack.
+   */
   async #resyncAfterBurst(resync: (trigger: string) => Promise<void>, trigger: string): Promise<void> {
     const { deps, queue, node, stop } = this.#scope;
     if (this.#isResyncDeferred) return;
@@ -181,7 +189,8 @@ export class NodeMonitor {
     this.#failures++;
     this.#lost.abort();
     const stacks = [...revision.listManagedStacks(node), ...this.#listAwaitingPrune()].filter(owns);
-    // Another manager may stand in for the Swarm stacks. The Swarm's monitor notices if none does.
+    // If the node has other managers, its Swarm stacks are not marked, because one of those managers may answer.
+    // `SwarmMonitor` notices if none does.
     const canFailOver = deps.nodeConnections?.get(node)?.hasOtherManagers === true;
     reportStackOutages(
       this.#scope,
@@ -202,12 +211,17 @@ export class NodeMonitor {
     this.#listener.onOutage();
   }
 
-  /** Take this before an observation, for `isOutdated`. */
+  /**
+   * Returns the number of failures so far. Call this before observing the engine, and pass the result to `isOutdated`.
+   */
   mark(): number {
     return this.#failures;
   }
 
-  /** Whether the node has failed since `mark`, which the observation does not show. Only a new one can tell if it is back. */
+  /**
+   * Whether the node has failed since `mark` although the observation shows it as reachable. Only a new observation can
+   * then tell if the node is back.
+   */
   isOutdated({ engineFault, swarmFault }: Observed, mark: number): boolean {
     const deniesOutage = (this.#outage !== null && !engineFault) || (this.swarm.hasOutage && !swarmFault);
     return deniesOutage && this.#failures !== mark;
@@ -221,7 +235,10 @@ export class NodeMonitor {
     else this.swarm.report(null);
   }
 
-  /** The reconciles of these stacks that `start` starts synchronously use `index`. All later ones observe the engine. */
+  /**
+   * Lets the reconciles of `stacks` use the observation `index`, if the callback `start` starts them synchronously. All
+   * later reconciles observe the engine themselves.
+   */
   shareObservation(index: ObservedIndex, stacks: readonly string[], start: () => void): void {
     this.#shared = { index, stacks };
     try {
@@ -231,7 +248,10 @@ export class NodeMonitor {
     }
   }
 
-  /** Returns null, and reports the outage, if the stack's half of the node cannot be observed. */
+  /**
+   * Observes the node for one stack. Returns null, and reports the outage, if the part that runs the stack cannot be
+   * observed: the engine for a Compose stack, or the Swarm for a Swarm stack.
+   */
   async observeStack(stack: string): Promise<ObservedIndex | null> {
     if (this.#shared?.stacks.includes(stack)) return this.#shared.index;
     try {
@@ -245,14 +265,17 @@ export class NodeMonitor {
     return null;
   }
 
-  /** Call this if the node could not be observed at all, so that no other manager stood in either. */
+  /**
+   * Reports an outage of both the engine and its Swarm. Call this if the node could not be observed at all, not even
+   * through another Swarm manager.
+   */
   reportUnobservable(error: unknown): void {
     this.reportError(error);
     if (this.#scope.ctx.observer.usesSwarm() && !this.#scope.stop.aborted)
       this.#reportSwarmOutage(asFault(error, 'ENGINE_UNREACHABLE'));
   }
 
-  /** Whether the stack runs on the half of the node that could not be observed. */
+  /** Whether the fault concerns the stack: an engine fault for a Compose stack, or a Swarm fault for a Swarm stack. */
   isUnobserved(stack: string, faults: Pick<Observed, 'engineFault' | 'swarmFault'>): boolean {
     const { deps, revision } = this.#scope;
     if (!faults.engineFault && !faults.swarmFault) return false;

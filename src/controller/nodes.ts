@@ -69,7 +69,8 @@ export class Nodes implements NodeStates {
     const awaited: Promise<void>[] = [];
     for (const { scope, monitor, resync } of this.all) {
       const isLagging = !scope.isOnlyNode && (monitor.outage !== null || resync.isRunning);
-      // The resync may hang, and a stack that was pushed during the outage needs a status.
+      // The outage is reported again here, because the resync may hang, and a stack that was pushed during the outage
+      // needs a status.
       if (isLagging && monitor.outage) monitor.reportError(monitor.outage);
       const running = resync.run(trigger);
       if (!isLagging) awaited.push(running);
@@ -103,7 +104,10 @@ export class Nodes implements NodeStates {
     for (const { recovery } of this.all) recovery.endWaitForSource();
   }
 
-  /** A stack whose node changed keeps running on the old node until it is deployed on the new one. */
+  /**
+   * Resyncs the other nodes that have a stack to prune, once `installed` is deployed. A stack whose node changed keeps
+   * running on the old node until it is deployed on the new one.
+   */
   #pruneFormerCopies(installed: string): void {
     const { deps, revision } = this.#scope;
     if (this.all.length === 1 || !revision.snapshot) return;

@@ -26,7 +26,10 @@ export class PartialHealer {
     this.#deploys = deploys;
   }
 
-  /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */
+  /**
+   * Records which of the stack's containers someone has stopped on purpose. Returns the grace period during which they
+   * are not healed, if one is running.
+   */
   trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Grace | null {
     const { deps } = this.#scope;
     const applied = deps.store.applied(name);
@@ -42,7 +45,7 @@ export class PartialHealer {
     return this.#apply(evaluated.name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
   }
 
-  /** Heals the servers that a failed deploy left running. */
+  /** Heals the long-running services that a failed deploy left running. */
   async healAfterFailure(
     name: string,
     newer: EvaluatedStack | null,
@@ -83,7 +86,8 @@ export class PartialHealer {
       queue.hintAfter(name, delayMs, 'schedule');
       return;
     }
-    // Failures count too, because the events that they cause would otherwise repeat the heal without a pause.
+    // The heal is recorded for the rate limit before it runs, so that a failed one counts too. The engine events of a
+    // failure would otherwise repeat the heal without a pause.
     deps.state.stack.healTimes.put(name, recentHeals([...healTimes, nowMs], nowMs));
     for (const heal of heals) {
       const changes = heal.diff.changes.map(formatChange).join('; ');
@@ -99,7 +103,10 @@ export class PartialHealer {
     }
   }
 
-  /** A commit that changes only settings deploys nothing, so the applied revision may have outdated ones. */
+  /**
+   * Returns the stack as the accepted commit declares it. A commit that changes only settings deploys nothing, so the
+   * deployed revision may have outdated settings.
+   */
   #findSettings(name: string): LoadedStack | undefined {
     return this.#scope.revision.snapshot?.fleet.stacks.get(name);
   }

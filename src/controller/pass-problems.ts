@@ -1,4 +1,4 @@
-// Lists what keeps a single pass from being a success, from the state that the pass leaves behind.
+// Lists what keeps a pass of `windlass run --once` from being a success, from the state that the pass leaves behind.
 
 import { WAITING_REASON } from '../core/request/lifecycle.ts';
 import { FLEET } from '../core/state/stack-id.ts';
@@ -24,7 +24,7 @@ export interface PassProblem {
   readonly message: string;
 }
 
-/** The operator asked for these states. */
+/** These reasons are not problems, because the operator asked for them. */
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
 const PENDING_REASONS: readonly Reason[] = [
   'OutsideWindow',
@@ -88,7 +88,7 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
       ? { stack, kind: 'locked', reason, message: 'another process is working on the stack' }
       : { stack, kind: 'failed', reason, message };
   const healthy = deps.store.conditions(stack).find(({ type }) => type === 'Healthy');
-  // A heal that only waits for its turn is pending.
+  // An outage is a failure, unless it is drift whose heal is only delayed, which counts as pending.
   if (healthy?.status === 'False' && reason !== 'DriftDetected' && readHealthRecord(deps, stack).outage)
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.

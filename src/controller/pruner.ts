@@ -1,4 +1,5 @@
-// Prunes a node's stacks that git no longer declares, unless the guard, a window or other work on them prevents it.
+// Prunes a node's stacks that git no longer declares. A prune waits if too many stacks would go at once, if a deploy
+// window is closed, or if other work on the stack is running.
 import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';
@@ -63,7 +64,7 @@ export class Pruner {
     for (const { predecessor, successor } of kept) {
       if (this.#waitsForWindow(successor)) continue;
       const message = `kept until stack ${successor}, which replaces it, is deployed; run \`windlass prune ${predecessor.stack}\` to remove it now`;
-      // A successor that is merely on its way needs no attention.
+      // The kept stack shows the message only if its successor is neither Ready nor queued or being reconciled.
       if (
         deps.store.conditions(successor).some(({ type, status }) => type === 'Ready' && status !== 'True') &&
         !queue.isBusy(successor)
@@ -90,7 +91,10 @@ export class Pruner {
     return this.#scope.deps.store.conditions(stack).some(({ reason }) => reason === 'OutsideWindow');
   }
 
-  /** A stack keeps running until its successor uninstalls it as part of a deploy. */
+  /**
+   * Returns whether the prune must wait for a successor, which is a new stack that takes over a resource of this one.
+   * The old stack keeps running until the successor's deploy uninstalls it.
+   */
   #deferToSuccessor(applied: Applied, handovers: readonly Handover[]): boolean {
     const { deps, reporter } = this.#scope;
     const handover = handovers.find(({ predecessor }) => predecessor.stack === applied.stack);
@@ -98,7 +102,8 @@ export class Pruner {
     if (this.#waitsForWindow(handover.successor)) return true;
     const ready = deps.store.conditions(handover.successor).find(({ type }) => type === 'Ready');
     const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune ${applied.stack}\` to remove it now`;
-    // The successor's status may not be stored yet, but one that lacks its data is known to be blocked.
+    // With `DATA_HANDOVER`, the successor lacks its data and is known to be blocked, even if its status is not stored
+    // yet.
     if (ready?.status === 'False' || handover.resource === DATA_HANDOVER)
       reporter.updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
     return true;

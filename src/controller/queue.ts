@@ -14,7 +14,9 @@ export interface QueueOptions {
   readonly clock: Clock;
   /** The most keys of one group that are processed at once. */
   readonly concurrency: number;
-  /** Once `total` keys of all groups are being processed, a group starts another only if it has fewer than `perGroup`. */
+  /**
+   * Once `total` keys of all groups are being processed, a group starts another only if it has fewer than `perGroup`.
+   */
   readonly underLoad?: { readonly total: number; readonly perGroup: number };
   /** Work that hangs in one group does not delay the others. */
   readonly getGroup: (key: string) => string;
@@ -85,7 +87,10 @@ export class Queue {
     );
   }
 
-  /** Whether the key's running work comes before its retry is due. It must not retry, and its result is ignored. */
+  /**
+   * Whether a hint has started the key's running work before its retry is due. Such work must not repeat the failed
+   * attempt, and its result is ignored.
+   */
   isEarly(key: string): boolean {
     return this.#early.has(key);
   }
@@ -116,7 +121,8 @@ export class Queue {
   /** Resets the backoff, so that a manual trigger or a new revision is processed immediately. */
   resetBackoff(key: string): void {
     this.#failures.delete(key);
-    // Early work does not look at the new state, and callers skip a key that is busy.
+    // A key that is running ahead of its retry (see `isEarly`) is queued again. That work does not look at the new
+    // state, and callers do not queue a key that is busy.
     if (this.#early.has(key)) this.add(key, 'retry');
   }
 

@@ -37,7 +37,7 @@ export class Recovery {
   /** The resumptions of interrupted restores, by restore ID. */
   readonly #resuming = new Map<string, Promise<void>>();
   #archiving: Promise<void> | null = null;
-  /** The next retry time for the restores that stopped in their switch. */
+  /** The next retry time for the restores that were interrupted while they swapped the restored data in. */
   #switchRetryMs = 0;
   /** Resolves after the first fetch, whether or not it succeeded. */
   readonly #firstFetch = Promise.withResolvers<void>();
@@ -65,7 +65,10 @@ export class Recovery {
     return this.#recovering.has(stack);
   }
 
-  /** Lets the recoveries continue that wait to learn whether a newer revision exists. */
+  /**
+   * Releases the recoveries that wait to learn whether a newer revision exists. It is called after each fetch and at
+   * shutdown.
+   */
   endWaitForSource(): void {
     this.#firstFetch.resolve();
   }
@@ -84,7 +87,10 @@ export class Recovery {
     for (const stack of listInterruptedStacks(this.#scope.ctx).filter(this.#scope.owns)) this.#startRecovery(stack);
   }
 
-  /** Restarts quiesced services, ends abandoned post phases, and retries the restores that stopped in their switch. */
+  /**
+   * Restarts quiesced services, ends abandoned post hook phases, and retries the restores that were interrupted while
+   * they swapped the restored data in.
+   */
   recoverInterruptedWork(): void {
     const isBusy = (stack: string): boolean => isLocked(this.#scope.deps, stack) || this.#recovering.has(stack);
     try {
@@ -99,7 +105,8 @@ export class Recovery {
         this.#unquiesceRetries.set(stack, nowMs + UNQUIESCE_RETRY_MS);
         this.#startRecovery(stack);
       }
-      // The users of half-switched data are down, so do not wait for the next resync, as after an engine restart.
+      // Services stay down while a restore has only half swapped their data, as after an engine restart. Such a restore
+      // is therefore retried without waiting for the next resync.
       const isSwitchStalled = this.#scope.deps.state.request.switchLocks
         .list()
         .some(({ stack }) => this.#scope.owns(stack) && !isBusy(stack));

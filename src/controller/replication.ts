@@ -68,7 +68,8 @@ export class Replication {
   async #prune(replica: RetainingReplica, listed: readonly ArchiveStoreEntry[]): Promise<void> {
     const { deps, log, revision } = this.#options;
     const failure = deps.state.archive.replicaFailures.get(replica.name);
-    // A replica that cannot be used is reported already. One that is full, or lacks a single archive, is still pruned.
+    // An unusable replica is skipped, because its failure is reported already. A replica that is full, or that lacks a
+    // single archive, is still pruned.
     if (!revision?.snapshot || (failure && !PRUNABLE_FAILURES.includes(failure.code))) return;
     await pruneReplicaIfDue(deps, replica, revision.snapshot, listed, (message) => log({ level: 'info', message }));
   }

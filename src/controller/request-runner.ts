@@ -41,7 +41,7 @@ export class RequestRunner {
   async start(trigger: string): Promise<void> {
     if (!this.#scope.deps.trust?.anchor || this.#getTip() === null) return;
     if (this.#running) {
-      // A poll comes again by itself.
+      // The requests are evaluated again after the running one, unless the trigger is a poll, which repeats by itself.
       this.#runAgain ||= trigger !== 'poll';
       if (await this.#source.lock.run(() => this.#reloadPendingRestores())) void this.#parts.resync.run('request');
       return;
@@ -50,7 +50,7 @@ export class RequestRunner {
     this.#running = this.#run().then((needsResync) => {
       this.#running = null;
       if (needsResync) void this.#parts.resync.run('request');
-      // The last fetch may be hours old by now.
+      // The next evaluation starts with a fetch, because the last fetch may be hours old by now.
       if (this.#runAgain && !this.#scope.stop.aborted) void this.#source.refresh('request');
     });
     await this.#source.lock.run(async () => {});

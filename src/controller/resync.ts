@@ -46,14 +46,18 @@ export class Resync {
     this.#early = new EarlyPass(scope, { ...parts, dispatcher: this.#dispatcher });
   }
 
-  /** Calls made during a resync are merged into one more resync. The stacks that a commit changed wait for neither. */
+  /**
+   * Starts a resync. Calls made during a resync are merged into one more resync. The stacks that a new commit changes
+   * are evaluated at once by `EarlyPass`, without waiting for either.
+   */
   run(trigger: string): Promise<void> {
     this.#early.start(trigger);
     if (this.#resyncing) {
       this.#pendingResync = trigger;
       return this.#resyncing;
     }
-    // A loop that ends without waiting would clear `#resyncing` before it is set, and count as running for ever.
+    // After a stop, the loop below would end before its first `await`. It would then clear `#resyncing` before that is
+    // set, and the resync would count as running for ever.
     if (this.#scope.stop.aborted) return Promise.resolve();
     const { deps, node, headStart, onTiming } = this.#scope;
     this.#resyncing = (async () => {
@@ -125,10 +129,11 @@ export class Resync {
     monitor.trackExternalContainers(evaluations);
     const { outage } = monitor;
     const due: StackEvaluation[] = [];
-    // A stack that is skipped because it is busy may be idle again by the last slice.
+    // The stacks that are skipped as busy are remembered, because they may be idle again by the end of this loop.
     const skipped = new Set<string>();
     for await (const group of headStart.slice(evaluations)) {
-      // The stacks are Unknown now, and the end of the outage starts another resync.
+      // If the node has gone down meanwhile, its stacks are already marked Unknown. The end of the outage starts
+      // another resync.
       if (monitor.outage && !outage) return;
       const observed = group.filter(
         ({ kind, name }) => kind === 'invalid' || !monitor.isUnobserved(name, index.observed),
@@ -139,7 +144,8 @@ export class Resync {
       due.push(...this.#dispatcher.reportIdle(pass, current));
     }
     if (this.#hasChangedSince(snapshot, due)) return;
-    // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
+    // After a new commit, busy stacks are queued again, because their running reconciles report on an older commit.
+    // They may even report the error of a commit that has been reverted since.
     if (this.#lastCommit !== snapshot.revision.commit)
       for (const { name } of evaluations)
         if ((skipped.has(name) || queue.isBusy(name)) && !this.#early.hasHandled(name)) queue.hint(name, trigger);
@@ -155,8 +161,8 @@ export class Resync {
   }
 
   /**
-   * A reconcile deploys the newest commit. If that changes a due stack, only its own resync, which follows, knows the
-   * stack's conflicts and which providers must be queued with it.
+   * Whether a commit after `snapshot` changes a stack that is due. A reconcile would deploy that newer commit, but only
+   * the resync that follows for it knows the stack's conflicts and which dependencies must be queued with it.
    */
   #hasChangedSince(snapshot: FleetSnapshot, due: readonly StackEvaluation[]): boolean {
     const { revision, node } = this.#scope;

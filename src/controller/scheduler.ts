@@ -36,7 +36,10 @@ export class Scheduler {
     };
   }
 
-  /** Call this after the first resync, so that the work which a downtime has left goes before the missed slots. */
+  /**
+   * Starts the scheduling loop. Call this after the first resync, so that after a downtime the pending deploys go
+   * before the missed backups and jobs.
+   */
   watch(): void {
     void this.node.track(this.#loop.watch(Object.values(this.#kinds), () => this.#recordAllNeeds()));
   }

@@ -9,12 +9,16 @@ import type { Detailed, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from './lookup.ts';
 
-/** The resolved Compose project, secrets masked. The details are its warnings and the errors that only prevent a deploy. */
+/**
+ * Returns the resolved Compose project, with secrets masked. `details` has the stack's warnings, and the errors that
+ * prevent a deploy but not the rendering.
+ */
 export async function renderStack(
   ctx: OperationContext,
   { stack: name }: StackInput,
 ): Promise<Detailed<unknown, readonly Diagnostic[]>> {
-  // Compose is identified while the fleet loads. The resolve asks again, and reports a failure.
+  // Compose's version is read while the fleet loads, to save time. An error is ignored here, because the resolver asks
+  // for the version again and reports the failure.
   const [newest] = await awaitAll([fetchFleet(ctx), ctx.deps.engine.composeVersion().catch(() => {})]);
   const requestStack = listRequestStacks(ctx.deps, newest.fleet).find((applied) => applied.stack === name);
   const snapshot = requestStack ? await ctx.reader.read(requestStack.revision) : newest;

@@ -36,7 +36,7 @@ export async function saveValues(
   { stack: name, to }: SaveValuesInput,
 ): Promise<SaveValuesResult> {
   const snapshot = await fetchFleet(parent);
-  // The commit decides where the values are written.
+  // The commit decides where the values are written, so it must pass the same checks as a commit that is deployed.
   const rejection = await checkRevision(parent, snapshot.revision.commit);
   if (rejection) throw rejection;
   const stack = snapshot.fleet.stacks.get(name);

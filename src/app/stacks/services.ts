@@ -28,7 +28,10 @@ export interface ServiceInstance {
   readonly exitCode: number | null;
   /** Whether the kernel killed it for lack of memory. Swarm does not tell. */
   readonly oomKilled: boolean;
-  /** How often its restart policy has restarted it. For a task, the failed tasks of its slot that Swarm still lists. */
+  /**
+   * How often the restart policy has restarted the container. For a Swarm task, this counts the other failed tasks in
+   * the same replica slot that Swarm still lists.
+   */
   readonly restartCount: number;
   /** What the health check of an unhealthy container printed, redacted and shortened. It may have several lines. */
   readonly healthCheck: string | null;

@@ -34,7 +34,9 @@ export interface StackSummary {
   readonly images?: readonly DeployedImage[];
   /** Set while an unfinished deploy has replaced containers, so that not all of them run the deployed version. */
   readonly isPartlyReplaced?: true;
-  /** Whether the stack's data could be restored. Absent if the stack is not deployed, or another one has replaced it. */
+  /**
+   * Whether the stack's data could be restored. Absent if the stack is not deployed, or another one has replaced it.
+   */
   readonly protection?: Protection;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
@@ -58,7 +60,8 @@ export const listStacks = (
 ): readonly StackSummary[] => summarizeStacks(ctx, listShownStackIds(ctx, node));
 
 /**
- * Omits the copies of a running drill, rehearsal or opened backup. Those that a killed process left behind are shown.
+ * Lists the stacks to show, without the temporary stacks of a running drill, rehearsal or opened backup. A temporary
+ * stack that a killed process left behind is shown.
  */
 export function listShownStackIds(ctx: OperationContext, node?: string): readonly string[] {
   const copies = ctx.deps.state.archive.activeDrills
@@ -71,7 +74,8 @@ export function listShownStackIds(ctx: OperationContext, node?: string): readonl
 export function listStackIds(ctx: OperationContext, node?: string): readonly string[] {
   const { store } = ctx.deps;
   const withConditions = [...store.allConditions()].filter(([, list]) => list.length > 0).map(([name]) => name);
-  // A hold for a missed restore or a replaced copy does not list a stack on its own. If git declares the stack, it has conditions.
+  // Some holds stay after their stack has left git: those for a missed restore, and for a stack that another has
+  // replaced. Such a hold alone does not list the stack. If git declares the stack, its conditions list it.
   const held = [...store.allHolds()].filter(([, list]) => !list.every(outlastsDeclaration)).map(([name]) => name);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
   const selected = [...names].filter(
@@ -133,7 +137,7 @@ function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary
 
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
- * restore its replica counts, a backup has quiesced its services, or nothing can be recorded.
+ * restore its replica counts, a backup has quiesced its services, or the state directory's disk is full.
  */
 export function withLiveState(
   ctx: OperationContext,
@@ -178,7 +182,10 @@ function withFullDisk({ deps }: OperationContext, conditions: readonly Condition
   );
 }
 
-/** No reconcile follows an outage if git does not declare the stack, or if no revision can be read. */
+/**
+ * Reports a stack as not Ready if its Healthy condition is False. A reconcile usually records that, but none follows an
+ * outage if git does not declare the stack, or if no revision can be read.
+ */
 function withOutage(conditions: readonly Condition[]): readonly Condition[] {
   const unhealthy = conditions.find(({ type, status }) => type === 'Healthy' && status === 'False');
   if (!unhealthy) return conditions;

@@ -103,7 +103,7 @@ async function findContainers(ctx: OperationContext, subject: string) {
     }
   });
   const found = (await Promise.all(searches)).flat();
-  // A stack's trace would be incomplete without one of its nodes.
+  // If a node failed, only a match of a single container is returned. The trace of a whole stack could be incomplete.
   if (faults[0] && found.every(({ match }) => match.project === name)) throw faults[0];
   if (found.length === 0) throw new Fault('NOT_FOUND', `no container or stack with containers matches ${subject}`);
   return found;
@@ -131,7 +131,7 @@ export async function traceContainers(
         revision: applied?.revision ?? '',
         subject: commit?.subject ?? '',
         author: commit?.author ?? '',
-        // A synthetic commit is not a git object and has no signature.
+        // A synthetic commit, which a restore makes from an archive's files, is not a git object and has no signature.
         signer:
           commit && !ctx.deps.state.archive.syntheticCommits.get(commit.id)
             ? await identifyCommitSigner(ctx.deps, commit.id)

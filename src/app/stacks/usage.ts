@@ -13,7 +13,7 @@ import { findInInventory } from '../../state/inventory.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 
-/** The engine mostly waits between two samples. */
+/** Many containers are read at once, because the engine spends most of a read waiting between its two samples. */
 const MAX_PARALLEL_READS = 32;
 const TIMEOUT_MS = 30_000;
 
@@ -34,7 +34,10 @@ async function listContainers({ deps, observer }: OperationContext, applied: App
     .map(({ id }) => ({ id, container: id, engine: deps.engine }));
 }
 
-/** A manager has no statistics of other nodes, so only the tasks on configured nodes can be measured. */
+/**
+ * Lists the Swarm tasks that can be measured. A manager has no statistics of other Swarm nodes, so these are only the
+ * tasks on engines that windlass.yaml configures.
+ */
 async function listTasks({ deps, observer }: OperationContext, { project }: Applied): Promise<readonly Instance[]> {
   const swarm = await observer.observeSwarm();
   const tasksByNode = Map.groupBy(listStackTasks(swarm, project), ({ NodeID }) => NodeID);

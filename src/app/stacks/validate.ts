@@ -101,7 +101,8 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
     [...snapshot.fleet.stacks.values()].map(async (stack) => {
       const found: Diagnostic[] = [];
       try {
-        // The local resolver serves the other nodes, so that validation contacts only those that hold an overlay.
+        // A stack is resolved on its own node only if that node has an overlay. The local resolver handles all other
+        // stacks, so that validation does not contact their nodes.
         const { resolver } = !lacksHost && hasNodeOverlay(ctx.deps, stack.name) ? ctx.forStack(stack) : ctx;
         const resolved = await resolver.resolve(stack, snapshot, undefined, { closed: true, allowBlocked: lacksHost });
         const { desired } = resolved;

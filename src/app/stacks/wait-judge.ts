@@ -20,7 +20,10 @@ export interface WaitGoal {
   readonly revision: string | null;
   /** Gives up at the first failure, although the controller may retry it. */
   readonly failFast?: boolean;
-  /** Set if the caller has just had the registry checked, so that a new image which was rolled back is its failure. */
+  /**
+   * Set if the caller has just had the registry checked for new images. The wait then fails if a new image was rolled
+   * back.
+   */
   readonly checkImages?: boolean;
 }
 

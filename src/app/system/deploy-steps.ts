@@ -6,7 +6,7 @@ import type { Dependencies } from '../../operations/dependencies.ts';
 import { listOutermostRuns } from '../../state/live-runs.ts';
 import type { DeployStep } from '../../state/records/deploy-steps.ts';
 
-/** Each write waits for the disk, so all stacks share one at this interval. */
+/** The steps of all stacks are stored together at this interval, because each write waits for the disk. */
 const FLUSH_MS = 250;
 const MAX_STEPS = 200;
 const MAX_LINE_LENGTH = 300;
@@ -24,21 +24,21 @@ export function createStepRecorder({ state, clock, redact }: Dependencies): (sta
       const added = steps.map((step, index) => ({ ...step, seq: nextSeq + index }));
       state.controller.deploySteps.put([...stored, ...added].slice(-MAX_STEPS));
     } catch {
-      // The deploy itself reports a state that cannot be written.
+      // The error is ignored, because the deploy itself reports that the state cannot be written.
     }
   };
   return (stack) => {
     let lastLine = '';
     return {
       onNote(_phase, _target, step, _slot, line) {
-        // The replicas of a service announce the same change.
+        // Each replica of a service announces the same change, so a repeated line is dropped.
         if (line === lastLine || isRedundantProgress(step, line)) return;
         lastLine = line;
         if (unstored.length === 0) void clock.sleep(FLUSH_MS, undefined, true).then(flush, flush);
         unstored.push({ atMs: clock.nowMs(), stack, line: oneLine(redact(line)).slice(0, MAX_LINE_LENGTH) });
       },
       onTargetEnd(_phase, _target, _slot, error) {
-        // A failure may end the wait at once, and its last steps matter most.
+        // The steps are stored at once, because a failure may end a command's wait, and the last steps matter most.
         if (error) flush();
       },
     };

@@ -29,8 +29,8 @@ export function listLocks(ctx: OperationContext): readonly LockStatus[] {
 }
 
 /**
- * Breaks the leases of a stack and of its activities. Without `force`, throws LOCK_HELD if an owner may still be
- * running.
+ * Breaks the leases of a stack and of its activities, such as a backup. Without `force`, throws LOCK_HELD if an owner
+ * may still be running.
  */
 export function unlockStack(ctx: OperationContext, { stack, force }: UnlockInput): UnlockResult {
   const names = [stack, ...ACTIVITY_SLOTS.map((slot) => toActivityId(stack, slot))].map(leaseName);

@@ -27,7 +27,10 @@ export interface ControllerInput {
 
 const STOPPING = 'stopping after running work finishes; signal again to stop immediately';
 
-/** Streams its log until the call is stopped. Throws LOCK_HELD if the state directory has or gets another controller. */
+/**
+ * Runs the controller and streams its log until the call is stopped. Throws LOCK_HELD if the state directory has or
+ * gets another controller.
+ */
 export async function runController(
   ctx: OperationContext,
   input: ControllerInput,
@@ -40,7 +43,7 @@ export async function runController(
   runningControllers.set(ctx, running);
   await controller.start();
   running.isReady = true;
-  // The first fetch may choose the ref.
+  // The ref is logged only after the start, because the first fetch chooses the branch if none is configured.
   info(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
   if (input.schedule) {
     const { cron, timezone } = input.schedule;
@@ -66,7 +69,8 @@ export async function runControllerOnce(
   ctx: OperationContext,
   { signal, stop, onItem: log }: StreamCall<LogEntry>,
 ): Promise<readonly PassProblem[]> {
-  // Some failures, such as those of a request or a prune, leave no trace in a stack's conditions.
+  // The first logged error of each stack is kept, because some failures, such as those of a request or a prune, leave
+  // no trace in a stack's conditions.
   const firstErrors = new Map<string, PassProblem>();
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
     const { level, reason = 'Failed', message } = entry;

@@ -1,4 +1,4 @@
-// Gives the services access to the controller that runs in their own process.
+// Gives the application's functions, such as the one for metrics, access to a controller in the same process.
 import type { WorkTiming } from '../../controller/activity.ts';
 import type { Controller } from '../../controller/controller.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -16,12 +16,12 @@ export const isControllerReady = (ctx: OperationContext): boolean => runningCont
 
 const timingListeners = new WeakMap<OperationContext, (timing: WorkTiming) => void>();
 
-/** Replaces the previous listener. It may be set before the controller starts. */
+/** Sets the one listener for the durations of reconciles and resyncs. It may be set before the controller starts. */
 export function watchTimings(ctx: OperationContext, listener: (timing: WorkTiming) => void): void {
   timingListeners.set(ctx, listener);
 }
 
-/** A clock that is set back would give a negative duration. */
+/** Passes a duration to the listener. A negative one, from a clock that was set back, is reported as 0. */
 export function reportTiming(ctx: OperationContext, timing: WorkTiming): void {
   timingListeners.get(ctx)?.({ ...timing, durationMs: Math.max(0, timing.durationMs) });
 }

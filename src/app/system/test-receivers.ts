@@ -1,4 +1,4 @@
-// Sends a test message straight to the receivers, without the outbox or a controller.
+// Sends a test message straight to the receivers of notifications, without the queue of messages or a controller.
 import { randomUUID } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { Notification } from '../../core/notify/notification.ts';

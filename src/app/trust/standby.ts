@@ -8,7 +8,10 @@ export interface StandbyResult {
   readonly commit: string;
 }
 
-/** It starts at the last accepted commit, so the controller accepts it like any other continuation of the branch. */
+/**
+ * Creates the standby repository in `folder`. It starts at the last accepted commit, so the controller accepts it like
+ * any other continuation of the branch.
+ */
 export async function createStandby(
   ctx: OperationContext,
   { folder }: { readonly folder: string },

@@ -10,11 +10,15 @@ export interface RefreshedSecret {
   readonly message?: string;
 }
 
-/** A cached value that no stack's last resolve used is dropped instead, and read again if a hook or rollback needs it. */
+/**
+ * Reads each cached secret again from its external store. A secret that no stack used when it was last resolved is
+ * dropped from the cache instead, and is read again if a hook or rollback needs it.
+ */
 export async function refreshSecrets({ deps }: OperationContext): Promise<readonly RefreshedSecret[]> {
   const { state, providers } = deps;
   const used = new Set(state.stack.resolveMetadata.list().flatMap(({ secrets }) => secrets.map(({ key }) => key)));
-  // A stack that waits for a value then asks for it at its next attempt, also in a running controller.
+  // The records of earlier reads are deleted, so that a stack that waits for a secret asks the store again at its next
+  // attempt, also in a running controller.
   for (const stack of state.stack.storeReads.ids()) state.stack.storeReads.delete(stack);
   const results: RefreshedSecret[] = [];
   for (const key of state.controller.storeSecrets.ids()) {

@@ -20,13 +20,16 @@ import { parseConfigText } from '../settings/config-file.ts';
 export interface KitStoresInput {
   readonly kit: RecoveryKit;
   readonly layout: NewLayout;
-  /** The settings on this host, if they take the place of the kit's. */
+  /** This host's windlass.yaml with --keep-settings, or null to use the settings in the kit. */
   readonly ownConfig: Controller | null;
   /** A private folder for the kit's credentials, which the caller removes. */
   readonly scratchDir: string;
 }
 
-/** A credential file or variable that this host already has comes first, so that it can replace an outdated one. */
+/**
+ * Opens the stores that the kit names, calls `use` and closes them. A credential file or variable that this host
+ * already has takes precedence over the kit's, so that the operator can replace an outdated credential.
+ */
 export async function withKitStores<T>(
   { kit, layout, ownConfig, scratchDir }: KitStoresInput,
   use: (stores: readonly BackupStore[], archiveStores: readonly ArchiveStore[]) => Promise<T>,

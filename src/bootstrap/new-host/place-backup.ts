@@ -49,7 +49,10 @@ export function withState<T>(directory: string, use: (stored: StoredState) => T)
 
 export const isOlderThanKit = ({ entry }: FoundBackup, kit: RecoveryKit): boolean => compareRanks(entry, kit) < 0;
 
-/** Of the kit and the backup, the newer one counts, and the other adds what that lacks. */
+/**
+ * Merges the settings, files and variables that the kit and the controller's backup have saved. The newer of the two
+ * wins, and the older adds what the newer lacks.
+ */
 export async function mergeSetups({ kit, found, layout }: Pick<Placement, 'kit' | 'found' | 'layout'>) {
   const relocate = async (setup: SavedSetup): Promise<Relocated> =>
     relocateSetup(setup, await parseConfigText('windlass.yaml', setup.settingsText), layout);
@@ -65,7 +68,10 @@ export async function mergeSetups({ kit, found, layout }: Pick<Placement, 'kit' 
   } satisfies Relocated;
 }
 
-/** Returns warnings. `beforeWriting` is called once nothing speaks against the bootstrap any more. */
+/**
+ * Writes the backup's files and databases to this host, and returns warnings. `beforeWriting` is called after all
+ * checks have passed, just before the first file is put in place.
+ */
 export async function placeBackup(placement: Placement, beforeWriting: () => void): Promise<readonly string[]> {
   const { found, layout, scratchDir, kit } = placement;
   const { settingsPath, stateDir, workDir, overlay } = layout;
@@ -120,7 +126,8 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
   withState(directory, (stored) => {
     assertMountsStay(stored, backup.stateDir, layout.stateDir);
     const { selfBackup, bootstrap, overlay } = stored.state.controller;
-    // The time keeps two bootstraps of one backup apart, so that the later one stops the earlier.
+    // A controller stops when it finds a backup of a higher generation. The current time goes into the generation, so
+    // that if one backup is restored twice, the later controller stops the earlier.
     const generation = Math.max(found.generation + 1, kit.generation + 1, Math.floor(nowMs));
     selfBackup.put({ id: kit.controller, generation, settingsPath: layout.settingsPath, workDir: layout.workDir });
     const { requestStacks = [], heldStacks = [] } = bootstrap.get() ?? {};
@@ -135,7 +142,10 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
   });
 }
 
-/** The relative mounts of a remote node are below the path of the controller's state directory, on that node. */
+/**
+ * Refuses a new path for the state directory if a stack on a remote node mounts files below the former path. Such a
+ * node keeps the data of relative mounts under the same path as the controller's state directory.
+ */
 function assertMountsStay(stored: StoredState, former: string, stateDir: string): void {
   if (former === stateDir) return;
   const bound = listInventory(stored).find(({ stack, desired }) => {

@@ -86,7 +86,10 @@ export async function checkKit(flags: Flags, input: BootstrapInput, { signal }: 
   }
 }
 
-/** It can be run again after a crash at any point, and after it has finished. */
+/**
+ * Restores the controller from its kit and its newest backup. It can be run again after a crash at any point, and after
+ * it has finished.
+ */
 export async function restoreController(flags: Flags, input: BootstrapInput, call: Call): Promise<BootstrapResult> {
   const opened = await openKit(flags, input);
   const { stateDir, settingsPath } = opened.layout;

@@ -9,7 +9,7 @@ import { isWithin } from '../../core/paths.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import { getUnfinishedDir } from './unfinished.ts';
 
-/** They hold data, which a bootstrap uses and never changes. */
+/** The folders that may already be in the state directory. They hold data, which a bootstrap uses and never changes. */
 const SURVIVORS = ['archives', 'stacks', 'lost+found'];
 
 export interface StateClaim {
@@ -26,7 +26,10 @@ export const createNotEmptyError = (stateDir: string, names: readonly string[]):
     `the state directory ${stateDir} is not empty: it has ${names.slice(0, 5).join(', ')}; nothing was changed\n  help     stop any controller that uses it and move its files away, except archives and stacks; to test the kit, add --dry-run`,
   );
 
-/** `ownFiles` may be in the directory. Throws UsageError if anything else is, and LOCK_HELD. */
+/**
+ * Marks and locks the state directory. Throws UsageError if it has entries besides `ownFiles` and `SURVIVORS`, unless
+ * an interrupted bootstrap left them, and LOCK_HELD if another bootstrap is running.
+ */
 export async function claimStateDir(stateDir: string, ownFiles: readonly string[]): Promise<StateClaim> {
   const folder = getUnfinishedDir(stateDir);
   const isResumed = existsSync(folder);

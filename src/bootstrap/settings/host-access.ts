@@ -1,4 +1,5 @@
-// Reads `hostAccess` from windlass.yaml, together with what it has to protect.
+// Reads `hostAccess` from windlass.yaml, together with the controller's own paths and helper images, which it protects
+// from the stacks.
 import { resolve } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import type { DependencyOptions } from '../options.ts';

@@ -14,8 +14,8 @@ const SYSTEM_STATE = '/var/lib/windlass';
 
 /**
  * The kind of command that needs the settings. A `command` uses them as the controller last did. The `controller`
- * decides itself from which folder the relative paths of a named file start. A `clone` command works on another
- * repository, and reads only a named file or the one in the working directory.
+ * ignores the recorded working directory if it is given a file, and resolves relative paths from its own. A `clone`
+ * command works on another repository, and reads only a named file or the one in the working directory.
  */
 export type SettingsUser = 'command' | 'controller' | 'clone';
 

@@ -81,7 +81,10 @@ export function findControllerOverlay(config: Controller | null): string | undef
   return isThisHost(LOCAL_NODE, local) ? local.overlay : undefined;
 }
 
-/** An address takes the credentials of its node, so it must be of a kind for which that node has them. */
+/**
+ * Parses an entry of a node's `managers`, which is the name of another node or an address. An address uses the SSH key
+ * or TLS certificates of the node that lists it, so a TCP address needs that node's `tlsDirectory`.
+ */
 function parseManager(
   name: string,
   { host = '', tlsDirectory, sshKeyFile, knownHostsFile }: NodeOptions,

@@ -41,7 +41,7 @@ export function parseReceivers(config: Controller | null): Pick<DependencyOption
 
 interface Problem {
   readonly key: Key;
-  /** Follows the path of the key. */
+  /** The text that follows the key's path in the message, such as "is missing". */
   readonly summary: string;
   readonly help: string;
 }
@@ -117,7 +117,10 @@ function* findEmailProblems({ url, from, to, starttls, passwordFile, caFile }: E
     };
 }
 
-/** Schema errors quote the key or value that they found, which under `notify` or `heartbeat` may be a secret URL with a typo. */
+/**
+ * Redacts URLs in schema errors. Those errors quote the key or value that they found, which under `notify` or
+ * `heartbeat` may be a secret URL with a typo.
+ */
 export function hideReceiverUrls(document: unknown, diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const listQuotes = (value: unknown): string[] => [
     formatShortValue(value),

@@ -13,7 +13,7 @@ export interface SettingsRecord {
   readonly stateDir: string;
   /** The controller's process. */
   readonly owner: string;
-  /** Null if it had no windlass.yaml. */
+  /** Null if the controller had no windlass.yaml. */
   readonly settingsPath: string | null;
   readonly workDir: string;
   /** The address of its HTTP server. */
@@ -36,7 +36,10 @@ export const createRecord = (
   digests: digestSettings(file),
 });
 
-/** Returns null for a copy of a state directory, which must not get the stores and receivers of the original. */
+/**
+ * Returns null if there is no record, or if it was written for another path. A copied state directory must not use the
+ * archive stores and notification receivers of the original.
+ */
 export function readRecord(stateDir: string): SettingsRecord | null {
   const path = getRecordPath(stateDir);
   let text: string;

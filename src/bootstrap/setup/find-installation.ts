@@ -22,7 +22,8 @@ export async function findInstallation(flags: Flags, clone: Clone | null, home: 
   const file = located?.file ?? null;
   let stateDir = located?.stateDir ?? namedState ?? getDefaultStateDir();
 
-  // Whoever applied without sudo has the state in their home.
+  // A user who has run `windlass apply` without sudo has the state in their home directory. That state is used if this
+  // checkout has its last accepted commit.
   if (namedState === undefined && file?.config.state === undefined && readState(stateDir).accepted === null) {
     const personal = join(home, '.local/state/windlass');
     const { accepted } = readState(personal);
@@ -52,7 +53,10 @@ function readState(stateDir: string) {
 
 const listRelativePaths = ({ config }: SettingsFile) => listNamedPaths(config).filter(({ path }) => !isAbsolute(path));
 
-/** The anchor and the credentials must be where a commit can neither change nor publish them. */
+/**
+ * Plans to move a windlass.yaml out of the checkout, because the anchor and the credentials must be where a commit can
+ * neither change nor publish them.
+ */
 async function planMove(path: string, file: SettingsFile | null, clone: Clone) {
   const settingsPath = getServiceSettingsPath();
   const { commit } = await clone.head();

@@ -33,7 +33,7 @@ const SHELL_ONLY = [
   'WINDLASS_API_TOKEN_FILE',
   'SSH_AUTH_SOCK',
 ];
-/** A kit leaves these out, because they describe this host. */
+/** The variables that the service needs although a recovery kit leaves them out, because they describe this host. */
 const OF_THIS_HOST = /^(?:DOCKER_(?:HOST|CONTEXT|CONFIG)|NODE_EXTRA_CA_CERTS|SSL_CERT_DIR)$/;
 
 export async function openSetupHost(flags: Flags, clone: Clone | null, signal: AbortSignal): Promise<SetupHost> {
@@ -109,8 +109,9 @@ async function commitPolicy(owner: Owner, ...[keys, ref]: Parameters<SetupHost['
 }
 
 /**
- * Git cannot prompt here, so the service's credentials are tried after those that the owner has stored. The owner can
- * read them from git's environment, so they are lent only to the person who has entered them.
+ * Pushes the branch as the owner of the checkout. Git cannot prompt here, so the service's credentials are tried if
+ * those that the owner has stored fail. The owner could read them from git's environment, so they are used only if the
+ * owner is the person who runs setup and has entered them.
  */
 async function push(owner: Owner, ...[draft, remote, ref]: Parameters<SetupHost['push']>): Promise<void> {
   const command = ['git', 'push', '--no-follow-tags', '--recurse-submodules=no', '--', remote, `${ref}:${ref}`];

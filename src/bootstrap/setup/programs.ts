@@ -6,7 +6,7 @@ import type { CloneOptions } from '../../adapters/git/clone/run-git.ts';
 import { ProcessError, type Run, type RunOutput, run } from '../../adapters/process/run.ts';
 import { Fault } from '../../core/fault.ts';
 
-/** Longer than the time that the unit gives a controller to stop. */
+/** The time limit of each program. It is longer than the time that the systemd unit gives a controller to stop. */
 const DEADLINE_MS = 12 * 60_000;
 
 export type ProgramResult = Pick<RunOutput, 'exitCode' | 'stdout' | 'stderr'>;
@@ -41,7 +41,10 @@ export async function runProgram(
 export const createSetupFault = (summary: string, output: string): Fault =>
   new Fault('SETUP_FAILED', summary, { data: { log: output.trimEnd().split('\n').slice(-12) } });
 
-/** Under sudo, git needs the owner's identity and credentials, and must leave no file of root in the checkout. */
+/**
+ * Finds the owner of the checkout, as whom setup runs git. Under sudo, git needs the owner's identity and credentials,
+ * and must leave no file of root in the checkout.
+ */
 export async function findOwner(checkout: string | null): Promise<Owner> {
   // The environment is copied before `openSetupHost` changes it, so that the owner's programs keep the SSH agent and
   // never get the secrets of the service.

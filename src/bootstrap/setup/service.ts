@@ -37,7 +37,7 @@ export async function planService({ settingsPath, workDir }: FoundInstallation):
   });
   const path = join(isSystem() ? '/etc/systemd/system' : join(getUserConfigDir(), 'systemd/user'), UNIT);
   const installed = existsSync(path) ? readFileSync(path, 'utf8') : null;
-  // A masked unit is empty.
+  // The installed unit is kept if the user has added lines to it, or has masked it, which makes it read as empty.
   const isKept = installed !== null && (installed === '' || hasOwnLines(installed, wanted));
   return {
     path,

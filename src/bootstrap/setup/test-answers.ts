@@ -41,7 +41,10 @@ type AnswerTests = Pick<
 export function createAnswerTests(found: FoundInstallation, clone: Clone | null, signal: AbortSignal): AnswerTests {
   const { stateDir, workDir } = found;
 
-  /** Gives `use` settings whose new files are in a private temporary folder. */
+  /**
+   * Calls `use` with the draft's settings. The files that setup has yet to write, such as tokens, are put in a private
+   * temporary folder, and the settings point there.
+   */
   async function withStaged<T>(draft: Draft, use: (config: Controller, scratch: string) => Promise<T>): Promise<T> {
     const scratch = await mkdtemp(join(tmpdir(), 'windlass-'));
     try {

@@ -48,7 +48,7 @@ export const superviseStart = (flags: Flags, start: () => Promise<void>, signal:
     await checkConfiguredServer(deps, { api, listen: undefined });
     await start();
     const deadlineMs = performance.now() + START_SECONDS * 1_000;
-    // A signature counts only if it is made after the ledger has accepted a commit.
+    // With an anchor, this also waits until the ledger has accepted a commit, because earlier signatures do not count.
     while (!isControllerCurrent(deps) || deps.trust?.ledger?.acceptedTip() === null) {
       signal.throwIfAborted();
       if (performance.now() > deadlineMs)

@@ -20,7 +20,10 @@ export function readIfExists(path: string): string | null {
   }
 }
 
-/** Keeps a link to the file, its owner and, by default, its mode. A new file is private by default. */
+/**
+ * Replaces a file's content. A symbolic link to the file stays, as do the file's owner and, by default, its mode. A new
+ * file is private by default.
+ */
 export function replaceFile(path: string, text: string, mode?: number): void {
   const before = statSync(path, { throwIfNoEntry: false });
   const target = before ? realpathSync(path) : path;
@@ -29,7 +32,7 @@ export function replaceFile(path: string, text: string, mode?: number): void {
   chmodSync(target, mode ?? before?.mode ?? 0o600);
 }
 
-/** A credential that is replaced may be the only copy, so it stays beside its successor. */
+/** Keeps a replaced credential in a file that ends in `.old`, because it may exist nowhere else. */
 function writeCredential(path: string, content: string): void {
   const before = readIfExists(path);
   if (before?.trim() === content.trim()) return;

@@ -1,4 +1,4 @@
-// Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
+// Formats what a signer reviews: the data at risk, the approval rules, and whether a new signature counts.
 
 import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
@@ -123,7 +123,7 @@ export function formatApprovals(evaluation: RequestEvaluation): readonly string[
   ];
 }
 
-/** Reports whether a newly signed statement counts and, if not, how to fix or undo it. */
+/** Reports whether a newly signed commit or tag counts and, if not, how to fix or undo it. */
 export function formatStatementResult(
   io: Painter,
   { oid, tag, twinTag, principal, lacks, again: note }: StatementResult,

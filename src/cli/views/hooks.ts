@@ -23,7 +23,10 @@ export function formatSequences(io: Painter & { readonly width: number }, sequen
     .join('\n\n');
 }
 
-/** They have no number, because `hooks log` has nothing for them. */
+/**
+ * Returns the rows for the rehearsal and the backup that a deploy adds to the hook phase. They have no action number,
+ * because `hooks log` has no output for them.
+ */
 function listSafeguardRows({ rehearsal, takesBackup, acceptsInconclusive }: Safeguards): readonly string[][] {
   if (!rehearsal) return [];
   const timeout = rehearsal.timeoutMs === null ? '-' : formatDuration(rehearsal.timeoutMs);
@@ -55,7 +58,7 @@ const TAIL_LINES = 5;
 export function formatFailedHooks(io: Painter, stack: string, runs: readonly RunRecord[]): string {
   const lines: string[] = [];
   const seenPhases = new Set<string>();
-  // The result of a rehearsal has these lines already.
+  // Rehearsals are skipped, because their own results already show the output of the failed hooks.
   for (const run of runs.filter(({ rehearsal }) => !rehearsal))
     for (const hook of run.hooks ?? []) {
       const isOnCopy = runsHooksOnCopy(run);

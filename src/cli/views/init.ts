@@ -57,7 +57,7 @@ function formatNodes(nodes: InitReport['nodes']): string[] {
   ];
 }
 
-/** What the engines have that git has not, and the reverse. */
+/** Formats the projects that are on an engine but not in git, and those that are in git but not running. */
 function formatEngines({ stacks, engines, notInGit, notRunning, checkouts }: InitReport): string[] {
   const isAdoption = stacks.some(({ onEngine }) => onEngine);
   const absent = isAdoption ? `Not running: ${notRunning.join(', ')}` : 'None of these stacks runs yet.';
@@ -191,7 +191,10 @@ export function quotePath(path: string): string {
   return /^[\w./-]+$/.test(safe) ? safe : `'${escapeInvisible(safe).replaceAll("'", "'\\''")}'`;
 }
 
-/** Names each file, because `git add .` could commit secrets and data. `-f` is for a .gitignore that lists what to keep. */
+/**
+ * Formats the commands to run after `init`. `git add` names each file, because `git add .` could commit secrets and
+ * data. It has `-f` in case .gitignore ignores everything that it does not list.
+ */
 export function formatNextCommands(folder: string, uncommitted: readonly string[], report: InitReport): string {
   const needsConfig = report.nodes.length > 0 || report.checkouts.some(({ node }) => node !== LOCAL_NODE);
   const commit = `git add -f ${uncommitted.map(quotePath).join(' ')} && git commit -m "Add Windlass"`;

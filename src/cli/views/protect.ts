@@ -83,7 +83,8 @@ function formatChange({ path, settings }: FileChange): readonly string[] {
     return Object.values(settings)
       .flat()
       .map((root) => `${path}: allow ${root}`);
-  // Of the lists, only `restic` is printed with its items, because the tables already show those of the others.
+  // Of the settings that are lists, only `backup.restic` is printed with its items. The tables above already show the
+  // items of the other lists.
   const isShown = (key: string, value: unknown): boolean => !Array.isArray(value) || key.endsWith('.restic');
   const parts = Object.entries(settings).map(
     ([key, value]) => `${key.replace(/^backup\./, '')}${isShown(key, value) ? ` ${formatValue(value)}` : ''}`,

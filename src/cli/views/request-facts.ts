@@ -59,7 +59,10 @@ export interface PublishedFacts {
   readonly isSummarised: boolean;
 }
 
-/** A summary is used only if it is about the same file, because an ID can be reused. */
+/**
+ * Describes a request from the controller's status document. The controller's summary of the request is used only if
+ * the file's digest matches too, because an ID can be reused.
+ */
 export function describePublishedRequest(
   reading: StatusReading,
   { id, subject, request }: { readonly id: string; readonly subject: string; readonly request: Request },

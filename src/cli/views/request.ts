@@ -15,7 +15,9 @@ const UNFINISHED_CLAIM_STATES = new Set<string>(['claimed', 'executing', 'indete
 
 const resolveStatus = ({ snapshot, evaluation }: RequestView) => resolveRequestStatus(snapshot, evaluation);
 
-/** Returns the request as it was when claimed, or else as it is in the latest commit. */
+/**
+ * Returns the request as it was when the controller claimed it for execution, or else as it is in the latest commit.
+ */
 const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;
 
 /** Limits column padding, because anyone with push access can add a request file with a very long name. */
@@ -40,7 +42,7 @@ const formatRequestRow = (view: RequestView): string[] => {
 
 type Remedy = 'sign-again' | 'use-unrevoked-key' | 'use-policy-key' | 'fix-revocation-list';
 
-/** Reasons for ignoring a statement that have a common remedy, which is printed once per request. */
+/** Groups the reasons for ignoring a signed commit or tag by their remedy, which is printed once per request. */
 const IGNORED_CAUSES: readonly {
   readonly reasons: ReadonlySet<IgnoredCode>;
   readonly key: string;
@@ -82,8 +84,8 @@ const IGNORED_CAUSES: readonly {
 const MAX_IDS_SHOWN = 5;
 
 /**
- * Explains why statements were ignored and how to fix that. Returns nothing if the request has enough signatures or may
- * already have run.
+ * Explains why signed commits or tags were ignored, and how to fix that. Returns nothing if the request has enough
+ * signatures or may already have run.
  */
 function formatRemedies(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
   if (reason === 'request-predates-ledger' || (requester !== null && missing === 0)) return [];
@@ -146,7 +148,7 @@ export function formatRequest(io: Painter, view: RequestView): string {
     lines.push(
       `  changed    the file was edited (sha256:${evaluation.subject}) and will not run again; create a request with a new ID`,
     );
-  // For a claimed request, show the signatures that counted at the time of the claim.
+  // Once the controller has claimed a request for execution, show the signatures that counted at that time.
   for (const { type, principal, oid } of claimed?.signatures ?? [])
     lines.push(`  ${type === 'request' ? 'requester' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
   if (evaluation && claimed === null) {

@@ -17,7 +17,7 @@ import { formatHealthCheck, formatKeptLog } from './fault.ts';
 import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
 
-/** Returns the message of a service that is down, if Ready is about something else. */
+/** Returns the message of a failing Healthy condition, unless the Ready condition already gives the same reason. */
 function describeOutage(status: StackSummary): string {
   const healthy = findCondition(status.conditions, 'Healthy');
   const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped';
@@ -66,7 +66,7 @@ export function formatStatuses(
     (cell, column, row) =>
       column === readyColumn ? io.paint(STYLES[row[readyColumn] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
   );
-  // The table cuts long lines, and a path must stay whole.
+  // The notes go below the table, because the table cuts long lines and a path must stay whole.
   const notes = statuses.flatMap((status) =>
     [
       ...formatActivities(status, nowMs),

@@ -12,7 +12,10 @@ import type { ControllerScope } from '../scope.ts';
 
 const COMMIT_TIMEOUT_MS = 5_000;
 
-/** If the search for a commit does not end in time, the message names the one that it had reached, or none. */
+/**
+ * Adds to each message the commit that last changed its stack, the changed images and the health check's output. If the
+ * search for that commit does not end in time, the message names the commit that it had reached, or none.
+ */
 export async function addCauses<T extends { readonly draft: Draft }>(
   { deps, ctx, revision: active }: ControllerScope,
   items: readonly T[],
@@ -30,7 +33,7 @@ export async function addCauses<T extends { readonly draft: Draft }>(
 
 function addCause(deps: Dependencies, draft: Draft, commit: CommitSummary | null | undefined): Draft {
   const healthCheck = findHealthCheck(deps, draft);
-  // The output comes last, because a receiver's limit cuts the end.
+  // The health check's output comes last, because a receiver's length limit cuts off the end of a message.
   const lines = [
     draft.message,
     ...listImages(deps, draft).map((change) => `image ${change}`),

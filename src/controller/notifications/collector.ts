@@ -1,4 +1,5 @@
-// Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
+// Turns the current state and the new events into notifications, once per round. It stores them in one transaction with
+// the cursor, which marks the last event that was read.
 import { getErrorMessage } from '../../core/fault.ts';
 import { clear, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
 import { type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
@@ -25,10 +26,10 @@ import { observeEvents, observeImageChecks, observeRemovals, observeStacks } fro
 
 /** More than the event log holds, so that a round never sees a state whose events it has not read. */
 const MAX_EVENTS = 20_000;
-/** Evaluating a cron schedule is slow, so the stacks take turns. */
+/** Each round checks the backups of only this many stacks, because evaluating a cron schedule is slow. */
 const BACKUPS_PER_ROUND = 20;
 const BACKUP_EVENTS = new Set(['BackupFailed', 'BackedUp', 'DrillFailed', 'DrillPartial', 'Drilled']);
-/** A database may be locked for a moment. */
+/** Unreadable state is reported only after this delay, because the state's database may be locked for a moment. */
 const UNREADABLE_DELAY_MS = 30_000;
 
 export interface Channel extends Recipient {
@@ -131,12 +132,16 @@ export class Collector {
     this.#observePart('stores', findings, () => observeSelfBackups(observation));
     const finishedRequests = this.#observePart('requests', findings, () => this.#requests.observe(observation)) ?? [];
     observeRemovals(observation);
-    // A single pass cannot wait, and the next one may be a day away.
+    // `run --once` reports problems without their usual delay, because it cannot wait and the next run may be a day
+    // away.
     if (isSinglePass) for (const [key, finding] of findings) findings.set(key, { ...finding, delayMs: 0 });
     return { findings, notices: observation.notices, finishedRequests, isSummary };
   }
 
-  /** A part that cannot be read is a problem itself. Its open problems stay open, and the other parts are reported. */
+  /**
+   * Runs `observe` for one part of the state, such as the jobs. If it throws, that is reported as a problem of its own.
+   * The part's open problems then stay open, and the other parts are still reported.
+   */
   #observePart<T>(part: string, findings: Map<string, Finding>, observe: () => T): T | null {
     const key = toProblemKey('unreadable', part);
     const subject = `the state of the ${part}`;
@@ -184,12 +189,15 @@ export class Collector {
     if (takesAll || this.#backupTurns.length === 0) this.#backupTurns = store.allApplied().map(({ stack }) => stack);
     const turns = this.#backupTurns.splice(0, takesAll ? Number.POSITIVE_INFINITY : BACKUPS_PER_ROUND);
     const named = events.filter(({ reason }) => BACKUP_EVENTS.has(reason)).map(({ stack }) => stack);
-    // The records of backups outlive their stack.
+    // Only deployed stacks are selected, because the records of backups outlive their stack.
     return new Set([...turns, ...named].filter((stack) => !isPseudoStack(stack) && store.applied(stack) !== null));
   }
 }
 
-/** An earlier release kept the outage of a stack under the key of its deploys. Left there, it would be sent again. */
+/**
+ * Moves stored health problems from a stack's `stack` key, where the state of an earlier release has them, to its
+ * `services` key. Under the old key, an outage would be sent again.
+ */
 function moveHealthProblems(state: State): void {
   for (const [key, problem] of state.notify.problems.entries()) {
     if (problem.topic !== 'health' || key !== toProblemKey('stack', problem.stack ?? '')) continue;

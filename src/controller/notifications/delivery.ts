@@ -85,7 +85,8 @@ export class Delivery {
     if (outbox.entries.length === 0) this.#queueDropReport();
     const [first] = outbox.entries;
     if (!first || this.#receiver.kind === 'webhook') return first;
-    // A message that was tried keeps its ID, because the receiver may have it already.
+    // A message that was already tried is not merged into a summary. It must keep its ID, because the receiver may have
+    // it already.
     if (first.notification.topic === 'summary' || outbox.record.failure !== null) return first;
     const nowMs = deps.clock.nowMs();
     this.#burst = this.#burst.filter((atMs) => Math.abs(nowMs - atMs) < BURST_WINDOW_MS);
@@ -95,7 +96,10 @@ export class Delivery {
     return outbox.entries[0];
   }
 
-  /** Waits for a successful delivery, so that a receiver that refuses everything is not asked again and again. */
+  /**
+   * Queues a message that says how many notifications were dropped. It does so only after a successful delivery, so
+   * that a receiver that refuses everything is not asked again and again.
+   */
   #queueDropReport(): void {
     const { unreported, failure } = this.#outbox.record;
     if (unreported > 0 && failure === null)
@@ -145,7 +149,7 @@ export class Delivery {
     this.#retryAtMs = clock.nowMs() + Math.max(minimumMs, backoffMs(++this.#failures, clock.random()));
   }
 
-  /** Not an error, because that would change the exit code of `run --once`. */
+  /** Logs a warning and not an error, because an error would change the exit code of `run --once`. */
   #warn(message: string): void {
     this.#scope.reporter.log(`notify ${this.#receiver.name}: ${message}`, { level: 'warning' });
   }

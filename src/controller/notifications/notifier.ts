@@ -22,7 +22,7 @@ export class Notifier {
   readonly #abort: AbortSignal;
   #isFailing = false;
 
-  /** Create it before the first reconcile: on the first start, all earlier events count as history. */
+  /** Create the notifier before the first reconcile, because on its first start it sends none of the earlier events. */
   constructor(scope: ControllerScope, options: CollectorOptions) {
     const { deps, reporter } = scope;
     const { ids, removed } = registerReceivers(deps);

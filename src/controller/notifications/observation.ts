@@ -8,7 +8,9 @@ export interface Observation {
   readonly problems: ReadonlyMap<string, Problem>;
   /** The events since the last round, from all processes. */
   readonly events: readonly StackEvent[];
-  /** Collects the findings by problem key. */
+  /**
+   * Whether each problem is failing or clear in this round, by the problem's key. The `observe` functions fill it in.
+   */
   readonly findings: Map<string, Finding>;
   readonly notices: Notice[];
 }

@@ -11,7 +11,10 @@ import type { Observation } from './observation.ts';
 
 /** After a downtime, the controller gets this long to start the backups that it missed. */
 const OVERDUE_DELAY_MS = 60_000;
-/** The controller contacts its stores every minute, so it also meets each short outage. */
+/**
+ * A failing backup of the controller is reported only after this delay. The controller contacts its stores every
+ * minute, so it also meets each short outage.
+ */
 const SELF_BACKUP_DELAY_MS = 5 * 60_000;
 
 export function observeBackups(

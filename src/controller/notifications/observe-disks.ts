@@ -4,7 +4,10 @@ import { clear, failing, listSubjects, toProblemKey } from '../../core/notify/pr
 import { type DiskReading, describeDiskUse, mergeReadings, toDiskId } from '../../operations/nodes/disk-readings.ts';
 import type { Observation } from './observation.ts';
 
-/** A disk that hovers around its limit stays one problem. */
+/**
+ * A disk has recovered only once its free space exceeds the limit by this factor, so that a disk that hovers around the
+ * limit is reported once.
+ */
 const RECOVERY_MARGIN = 1.2;
 const STAGES = {
   low: { level: 'warning', reason: 'DiskLow', state: 'nearly full' },

@@ -1,4 +1,5 @@
-// Finds the problems that many stacks share: those of the source, the vault and the nodes, and a guarded prune.
+// Finds the problems that many stacks share: those of the source, the vault and the nodes, and a prune that waits for
+// confirmation.
 import { type Content, clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import { OUTAGE_REASONS } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
@@ -10,7 +11,7 @@ import type { Observation } from './observation.ts';
 
 /** A shorter outage, such as a restart of the Docker engine, is not reported. */
 const OUTAGE_DELAY_MS = 30_000;
-/** A node that answers for a moment has not recovered. */
+/** A recovery is reported only after it has lasted this long, because a node may answer for just a moment. */
 const RECOVERY_DELAY_MS = 10_000;
 const MAX_POLL_DELAY_MS = 5 * 60_000;
 const MAX_LISTED_STACKS = 10;
@@ -40,7 +41,8 @@ function observeSource({ scope, findings }: Observation, pollMs: number | null):
   const [source, commit] = [toProblemKey('fleet', 'source'), toProblemKey('fleet', 'commit')];
   const error = { level: 'error', topic: 'source', reason, message } as const;
   if (reason === 'SourceUnreachable') {
-    // One failed fetch stays in the condition until the next poll.
+    // The delay includes one poll interval, because even a single failed fetch stays in the condition until the next
+    // poll.
     const delayMs = OUTAGE_DELAY_MS + Math.min(1.1 * (pollMs ?? 0), MAX_POLL_DELAY_MS);
     findings.set(source, failing({ ...error, title: 'the source is unreachable' }, delayMs));
     return;
@@ -55,12 +57,12 @@ function observeSource({ scope, findings }: Observation, pollMs: number | null):
   );
 }
 
-/** Errors outside any stack, such as in fleet.yaml, are in no condition. */
+/** Reports the errors that belong to no stack, such as those in fleet.yaml. No status condition shows them. */
 function observeFleetFiles({ scope, findings }: Observation): void {
   const { snapshot, commit: revision } = scope.revision;
   if (!snapshot) return;
   const message = snapshot.fleet.diagnostics
-    // A file whose stack has an uncertain name is also reported for that stack.
+    // NAME_UNKNOWN is left out, because the stack whose name is uncertain already reports that file.
     .filter(({ severity, code }) => severity === 'error' && code !== 'NAME_UNKNOWN')
     .map(({ place, summary }) => (place ? `${place.file}: ${summary}` : summary))
     .join('\n');
@@ -96,7 +98,10 @@ function observeVault({ scope, findings }: Observation, unready: readonly Affect
   }
 }
 
-/** The stacks' conditions also show the outages of a Swarm and of a node that the settings lack. */
+/**
+ * Finds the nodes that are down. It reads the stacks' conditions besides the node monitors, because those also show the
+ * outage of a Swarm and a node that windlass.yaml lacks.
+ */
 function observeNodes({ scope, problems, findings }: Observation, nodes: Nodes, unready: readonly Affected[]): void {
   const byNode = groupByNode(unready.filter(({ ready }) => OUTAGE_REASONS.includes(ready.reason)));
   const down = nodes.all.filter(({ monitor }) => monitor.outage).map(({ scope: { node } }) => node);
@@ -143,7 +148,8 @@ function observePrunes({ problems, findings }: Observation, unready: readonly Af
         message: `${names.join(', ')}\n${stacks[0].ready.message}`,
       };
       findings.set(key, { ...failing(content), affected });
-      // An outage replaces the reason that showed the guard.
+      // The problem stays open while the node is down, because an outage replaces the stacks' reason PruneGuarded
+      // although the prune still waits.
     } else if (findings.get(toProblemKey('node', node))?.state !== 'failing') {
       const title = `no prune waits on node ${node} any more`;
       findings.set(key, clear({ topic: 'prune', reason: 'PruneEnded', node, title, message: '' }));

@@ -1,5 +1,5 @@
-// Turns each stack's protection into findings. The warnings that exist when a controller first looks, as after an
-// upgrade, are sent as one summary if they concern several stacks.
+// Reports the gaps in each stack's backups, such as data without an archive. The warnings that exist when a controller
+// first looks, as after an upgrade, are sent as one summary if they concern several stacks.
 import { clear, type Failing, type Finding, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import { describeStack } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
@@ -94,7 +94,10 @@ export function observeProtection(
   });
 }
 
-/** The warning about a failing or overdue backup takes the place of the one that there is no archive yet. */
+/**
+ * Whether the problem may persist although it has no warning. The warning about a failing or overdue backup takes the
+ * place of the warning that there is no archive yet.
+ */
 const mayHide = (protection: Protection | null, problem: string): boolean =>
   problem === 'archive' && (protection?.state === 'failing' || protection?.state === 'overdue');
 

@@ -16,9 +16,12 @@ import { listProposedRequests } from '../../operations/pull-requests/follow.ts';
 import { isEventOfRequest } from '../../state/codecs/request-event.ts';
 import type { Observation } from './observation.ts';
 
-/** An approved request often waits briefly for a deploy of its stack. */
+/** A blocked request is reported only after this delay, because it often waits briefly for a deploy of its stack. */
 const BLOCKED_DELAY_MS = 60_000;
-/** An approved request is usually merged at once, and reaches the ledger a little after its pull request has closed. */
+/**
+ * How long to wait before reporting that a request awaits its merge, or that its pull request was closed. An approved
+ * request is usually merged at once, and reaches the ledger a little after its pull request has closed.
+ */
 const MERGE_DELAY_MS = 2 * 60_000;
 const MAX_SEARCHED_EVENTS = 10_000;
 
@@ -105,13 +108,16 @@ export class RequestObserver {
     return finished;
   }
 
-  /** Searches the whole event log only for a request that it sees for the first time. */
+  /**
+   * Finds the stack of each pending request in the events. The whole event log is searched only if a request is new.
+   */
   #findStacks({ scope, problems, events }: Observation, pending: readonly RequestSnapshot[]): void {
     const hasNew = pending.some(({ id }) => !this.#stacks.has(id));
     const searched: readonly StackEvent[] = hasNew ? scope.deps.store.events({ limit: MAX_SEARCHED_EVENTS }) : events;
     for (const { id } of pending) {
       const stack = searched.findLast((event) => !isPseudoStack(event.stack) && isEventOfRequest(event, id))?.stack;
-      // The first stack stays, because the later events of a clone or move name its target.
+      // A request keeps the stack that was first found for it, because the later events of a clone or move name the
+      // target stack.
       this.#stacks.set(id, this.#stacks.get(id) ?? problems.get(toProblemKey('request', id))?.stack ?? stack);
     }
   }

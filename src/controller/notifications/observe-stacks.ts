@@ -24,7 +24,8 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
   const { deps } = scope;
   const records = deps.state.stack.health.entries();
   const nowMs = deps.clock.nowMs();
-  // Nobody depends on an opened backup, which may run for hours without being ready.
+  // Temporary stacks, such as opened backups, get no alerts. Nobody depends on them, and one may run for hours without
+  // being ready.
   const copies = deps.state.archive.activeDrills.list().flatMap(({ names }) => names);
   for (const [stack, conditions] of deps.store.allConditions()) {
     if (isPseudoStack(stack) || copies.includes(stack)) continue;
@@ -74,7 +75,10 @@ export function observeImageChecks({ scope, problems, findings }: Observation): 
   }
 }
 
-/** An invalid fleet.yaml makes every stack invalid, and is reported once. A condition of an older commit may be its result. */
+/**
+ * Whether the stack may be invalid only because fleet.yaml is, which is reported once for the whole fleet. An
+ * InvalidSpec condition from an older commit counts too, because its cause is no longer known.
+ */
 function mayBeFleetError({ revision }: ControllerScope, stack: string, conditions: readonly Condition[]): boolean {
   const ready = findCondition(conditions, 'Ready');
   if (ready?.reason !== 'InvalidSpec') return false;
@@ -91,7 +95,8 @@ function readActivity({ store, state }: Dependencies, stack: string, conditions:
   // A hook that could not restore its replica counts has left the applied version down.
   if (reason === 'RestoreFailed') return { kind: 'repair', isRunning: false };
   const isHeal = attempt?.operation === 'heal';
-  // Ready may be about a newer commit that is blocked, and then says nothing about the heal.
+  // A failed heal counts only if the Ready condition has its reason. That condition may instead be about a newer commit
+  // that is blocked, and then says nothing about the heal.
   if (isHeal && (isRunning || FAULT_REASONS[attempt.lastFault?.code as FaultCode] === reason))
     return { kind: 'repair', isRunning };
   if (state.stack.rollbacks.get(stack)) return { kind: 'rollback', isRunning };
@@ -123,7 +128,7 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         coveredBy: [],
       });
     if (reason === 'ImageAvailable') {
-      // No commit caused this.
+      // The notice names no revision, because a new image does not come from a commit.
       const content = { ...describeStack(stack, 'update available'), reason, message };
       notices.push({ content: { ...content, level: 'info', topic: 'image' }, coveredBy: [] });
     }

@@ -28,7 +28,7 @@ import { createSectionProviders } from './sections.ts';
 
 /** For this long after a push or a merge, its outcome is reported without waiting for the next fetch. */
 const WATCH_OUTCOME_MS = 60 * 60_000;
-/** A single pass starts no rehearsal after this time, because the next pass cannot deploy before it has ended. */
+/** `run --once` starts no rehearsal after this time, because the next run cannot deploy until this one has ended. */
 const PASS_REHEARSALS_MS = 5 * 60_000;
 
 /** What is known about one head of a pull request. After a restart, the forge adapter skips unchanged writes. */
@@ -54,7 +54,10 @@ export class PullRequestReporter {
   readonly #rehearsals: RehearsalQueue | null;
   readonly #memos = new Map<number, Memo>();
   readonly #pushes: PushReporter;
-  /** What the stacks' status was at the start of the last run, and until when a change of it starts another. */
+  /**
+   * The stacks' Ready conditions at the start of the last report, and the time until which a change of them starts
+   * another report.
+   */
   #watched = { outcomes: '', untilMs: 0 };
   #running: Promise<void> | null = null;
   #runAgain = false;
@@ -83,7 +86,10 @@ export class PullRequestReporter {
     return this.#running;
   }
 
-  /** A deploy ends long after the fetch that brought it, and with a webhook the next fetch may be far off. */
+  /**
+   * Updates the reports if a stack's Ready condition has changed. A deploy ends long after the fetch that brought it,
+   * and with a webhook the next fetch may be far off.
+   */
   async runIfOutcomeChanged(): Promise<void> {
     const { deps, reporter } = this.#scope;
     try {
@@ -168,7 +174,8 @@ export class PullRequestReporter {
     if (!judged) return;
     const { sections, report } = judged;
     const requests = sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests);
-    // A report that could not be made does not show that a request is gone.
+    // The stored requests of the pull request are kept if the report is incomplete and found none, because that does
+    // not show that they are gone.
     if (requests.length > 0 || !sections.some(({ isIncomplete }) => isIncomplete))
       follower.storeRequests(pull.number, requests);
     if (!report.isEmpty) follower.markCommented(pull.number);
@@ -239,14 +246,17 @@ export class PullRequestReporter {
     return memo.changes;
   }
 
-  /** Returns whether the forge now has both. A token that may only comment, or only set statuses, still does that. */
+  /**
+   * Writes the comment and the commit status, and returns whether the forge now has both. Each is tried separately,
+   * because the token may be allowed only one of them.
+   */
   async #write(pull: FollowedPullRequest, memo: Memo, report: PullRequestReport): Promise<boolean> {
     const { deps, stop } = this.#scope;
     const { markdown, state, description } = report;
     const context = getStatusContext(deps.source);
     const attempt = async (part: 'comment' | 'status', content: string, send: () => Promise<unknown>) => {
       if (memo[part] === content) return true;
-      // A write that fails may still have arrived.
+      // The last written content is forgotten first, because a write that fails may still have reached the forge.
       delete memo[part];
       try {
         await send();

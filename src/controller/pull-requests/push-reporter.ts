@@ -36,7 +36,10 @@ export class PushReporter {
     this.#warn = warn;
   }
 
-  /** `pullHeads` get their status from their pull requests. Throws if the forge has an outage. */
+  /**
+   * Sets the status of each pushed commit, except for those in `pullHeads`, which get it from their pull requests.
+   * Throws if the forge has an outage.
+   */
   async report(follower: PullRequestFollower, pullHeads: ReadonlySet<string>): Promise<void> {
     await this.#reportRefusedTip(pullHeads);
     for (const push of follower.listPushes().toReversed()) {
@@ -100,7 +103,7 @@ export class PushReporter {
     if (tip === null || pullHeads.has(tip) || this.#written.has(tip)) return;
     // A commit to which the branch was reset keeps the status of its deploy.
     if (await descendsFrom(deps, revision.commit, tip)) return;
-    // The fleet's condition may still describe the tip before this one.
+    // The tip is checked again, because the rejection in the fleet's Ready condition may be about an earlier tip.
     const rejection = await checkRevision(ctx, tip);
     if (rejection)
       await this.#write(tip, {
@@ -118,7 +121,7 @@ export class PushReporter {
     const content = `${state} ${description}`;
     if (this.#written.get(commit) === content) return true;
     if (clock.nowMs() < (this.#retryAtMs.get(commit) ?? 0)) return false;
-    // A write that fails may still have arrived.
+    // The last written status is forgotten first, because a write that fails may still have reached the forge.
     this.#written.delete(commit);
     try {
       await this.#forge.setCommitStatus(

@@ -1,4 +1,5 @@
-// Runs the rehearsals of pull requests in the background, one at a time. Each gives way to a deploy's or an operator's.
+// Runs the rehearsals of pull requests in the background, one at a time. Each gives way to a rehearsal that a deploy or
+// an operator starts.
 
 import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -15,7 +16,7 @@ const ERROR_RETRY_MS = 5 * 60_000;
 interface Entry {
   job: RehearsalJob;
   readonly cancel: AbortController;
-  /** False while it only tries to get its turn, which is not worth an edit of the comment. */
+  /** False while the rehearsal only tries to get its turn, which is not worth an edit of the pull request's comment. */
   isRunning: boolean;
   isDelayed: boolean;
   code?: string | undefined;
@@ -48,7 +49,7 @@ export class RehearsalQueue implements RehearsalRunner {
     this.#startNext();
   }
 
-  /** Cancels the rehearsals of all other commits. */
+  /** Cancels the rehearsals of all commits that are not in `heads`. */
   keepHeads(heads: ReadonlySet<string>): void {
     this.#keep(({ subject }) => heads.has(subject.revision));
   }

@@ -12,7 +12,7 @@ export function createSectionProviders(rehearsals: RehearsalRunner | null): read
     createRequestSection(),
     describePolicySection,
     createSpecSection(),
-    // A queued pull request has had its rehearsal, and a second one could outlast the queue's time limit.
+    // A pull request in a merge queue has had its rehearsal, and a second one could outlast the queue's time limit.
     async (input) => (rehearse && !input.isQueued ? rehearse(input) : null),
   ];
 }

@@ -5,7 +5,10 @@ import type { NodeScope } from '../scope.ts';
 
 /** A kind of scheduled work, such as backups. */
 export interface DueWork {
-  /** How often the work is listed. It must divide a minute, so that every kind sees a slot at the same moment. */
+  /**
+   * How often `listDue` is called. It must divide a minute, so that all kinds of work notice a scheduled minute at the
+   * same moment.
+   */
   readonly listMs: number;
   listDue(): Promise<readonly DueRun[]>;
 }
@@ -13,7 +16,7 @@ export interface DueWork {
 export interface DueRun {
   /** Names the run in the log, such as "backing up shop". It is unique on the node. */
   readonly id: string;
-  /** The runs of one lane take turns. No lane waits for another. */
+  /** Runs with the same lane name, such as "backup", run one at a time. No lane waits for another. */
   readonly lane: string;
   /** Set if the run needs this live stack, whose reconcile then goes first. */
   readonly stack?: string;
@@ -23,7 +26,7 @@ export interface DueRun {
   run(): Promise<void>;
   /** Stores the failure and its backoff. By default the loop logs the error, and pauses the run briefly. */
   fail?(fault: Fault): void;
-  /** Gives up the slot after an operator has cancelled the run. */
+  /** Skips this scheduled time, after an operator has cancelled the run. */
   skip?(): void;
 }
 

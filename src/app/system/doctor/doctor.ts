@@ -92,7 +92,10 @@ async function checkForge(forge: Forge, signal: AbortSignal): Promise<string> {
 const CHECK = 'status';
 const ACCESS_HELP = 'give sources[].status a credential that may push to the repository';
 
-/** Checks that the status document can be published, and shows the key that clones pin. */
+/**
+ * Checks that the controller can push its status document to the repository. It also shows the fingerprint of the key
+ * that signs the document, which a clone remembers on first use.
+ */
 async function checkStatus(deps: Dependencies, writer: StatusWriter, signal: AbortSignal): Promise<CheckResult> {
   const { getStatusIdentity } = await import('../../../operations/published/collect-status.ts');
   const ref = getStatusRef(getStatusIdentity(deps));

@@ -1,4 +1,5 @@
-// Says which stacks may reach the host, where that undermines or protects signed requests.
+// Reports which stacks may access the host. That matters for signed requests, because such a stack could replace the
+// trust anchor.
 import { warnAboutRootGrants } from '../../../core/host-access/root-grants.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { CheckResult } from './check-result.ts';
@@ -20,8 +21,8 @@ export function checkHostAccess({ settings, trust }: Dependencies): readonly Che
     ];
   }
   if (!trust?.anchor) return [];
-  // This is the default, so a warning would appear on every installation and hide the others. `setup` states the risk
-  // once, when it first starts the controller.
+  // Without `hostAccess`, every stack may reach the host. That is no warning, because it would appear on every default
+  // installation and hide the other warnings. `setup` states the risk once, when it first starts the controller.
   const says = 'every stack may reach the host, so whoever can deploy can replace the trust anchor';
   return [{ ...result, says: `${says}; to prevent that, set \`hostAccess\` in windlass.yaml` }];
 }

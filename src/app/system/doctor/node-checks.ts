@@ -1,4 +1,5 @@
-// Checks the engine of each node in use. The nodes are contacted in parallel, so those that are down delay it only once.
+// Checks the engine of each node in use. The nodes are contacted in parallel, so several that are down cost only one
+// timeout.
 
 import { plural } from '../../../core/plural.ts';
 import { describeUnencrypted } from '../../../core/spec/unencrypted-node.ts';

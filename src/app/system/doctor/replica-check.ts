@@ -13,7 +13,10 @@ const MONTH_MS = 30 * 86_400_000;
 
 const warn = (says: string, help: string): CheckResult => ({ check: 'retention', ok: true, warning: true, says, help });
 
-/** Returns no result for a replica that is pruned. `earlier` tells which replicas could be reached. */
+/**
+ * Returns no result for a replica whose old archives are removed as configured. `earlier` has the results of the
+ * preceding checks, which tell which replicas could be reached.
+ */
 export async function checkReplicaRetention(
   ctx: OperationContext,
   earlier: readonly CheckResult[],

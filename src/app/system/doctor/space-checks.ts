@@ -50,7 +50,7 @@ export async function checkSpace(
   const signal = AbortSignal.any([cancel, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]);
   const hasPassed = (name: string): boolean => earlier.some(({ check, ok }) => check === name && ok);
   const isUp = (node: string): boolean => hasPassed(node === LOCAL_NODE ? 'engine' : `node ${node}`);
-  // A local store also fails its check when it is full.
+  // A local store is measured even if its check has failed, because a full disk fails that check too.
   const hasStore = archives?.isRemote !== true || hasPassed('archives');
   const isReachable = ({ kind, name }: WatchedDisk): boolean =>
     ({ state: true, restic: true, store: hasStore, replica: hasPassed(`replica ${name}`), docker: isUp(name) })[kind];
@@ -101,7 +101,8 @@ async function checkEngine(
 ): Promise<readonly CheckResult[]> {
   const suffix = node.name === LOCAL_NODE ? '' : ` ${node.name}`;
   const { imageBytes, images, buildCacheBytes } = await disk.readUsage(signal);
-  // The listing stores what it learns, which would fail on a full disk.
+  // `listOldImages` writes what it learns to the state, which would fail on a full disk. It therefore gets a temporary
+  // copy of the state.
   const scratchCtx = new OperationContext({ ...deps, ...deps.state.openScratchCopy() });
   const old = hasStore ? await listOldImages(scratchCtx, true, signal) : [];
   const describe = (part: typeof images, what: string, cure: string): readonly CheckResult[] => {

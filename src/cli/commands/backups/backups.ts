@@ -115,7 +115,10 @@ export const list: Command = {
   },
 };
 
-/** Reads the local store, or the status document on a machine that has no archives of its own. */
+/**
+ * Lists the archives of the local store. A machine without archives of its own reads them from the status document,
+ * which the controller publishes in git.
+ */
 async function findArchives(context: CommandContext, stack: string | undefined) {
   const { flags, isRemote, openApp, openServices } = context;
   const store = textFlag(flags, 'store');
@@ -123,7 +126,8 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
     throw new UsageError('--published lists only the main store; omit --store');
   const published = store === undefined && !isRemote ? await findPublishedArchives(context) : null;
   if (published?.archives) {
-    // A clone knows no nodes, so a bare name without archives on `local` stands for the stacks of that name elsewhere.
+    // A git clone does not know the nodes. If a name without `@NODE` has no archives on `local`, it therefore selects
+    // the stacks of that name on other nodes.
     const owners = published.archives.flatMap((entry) => (entry.kind === 'archive' ? [entry.stack] : []));
     const selected = stack === undefined || owners.includes(stack) ? [stack] : matchStackAddress(stack, owners);
     const archives = published.archives.filter(

@@ -54,7 +54,8 @@ export const openBackup: Command = {
     const atMs = at === undefined ? undefined : parseBackupTime(at, app.system.nowMs());
     // This shows a user who meant a month by `1m`, or UTC by a time without a zone, how the time was read.
     if (atMs !== undefined) io.log(`looking for the last backup up to ${formatSecond(atMs)}`);
-    // A closed terminal ends the copy too. Writing to that terminal would end the process before the copy is removed.
+    // Closing the terminal also removes the temporary stack. Nothing is printed after that, because a write to the
+    // closed terminal would end the process before the stack is removed.
     const hangUp = new AbortController();
     const onHangUp = (): void => hangUp.abort(new Fault('CANCELLED', 'the terminal was closed'));
     const progress = withTransferLine(io, call);

@@ -28,7 +28,8 @@ export const command: Command = {
       else io.print(formatRehearsal(result).join('\n'));
       return EXITS[result.outcome];
     } catch (error) {
-      // Only an update that was tried may exit with the code of a failure.
+      // Exit code 1 means that the update was tried and failed, so an error that would have that code exits as
+      // inconclusive instead.
       if (!(error instanceof Fault) || toExitCode(error) !== EXIT.failed) throw error;
       io.log(formatFault(io.stderrPainter, error));
       return EXIT.inconclusive;

@@ -123,7 +123,8 @@ function createFiles(folder: string, files: readonly (readonly [string, string])
 function inheritOwner(paths: readonly string[]): void {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = statSync(dirname(paths.at(-1) ?? ''));
-  // A network file system may have given them that owner, and refuse a change.
+  // The owner is changed only if it differs, because a network file system may have assigned the right owner already,
+  // and may refuse any change.
   for (const path of paths) if (lstatSync(path).uid !== uid) lchownSync(path, uid, gid);
 }
 

@@ -1,17 +1,18 @@
-// Tells the user about the rehearsal of `pre_update`, which a command that works on the phase's machine leaves out.
+// Tells the user that `hooks run` and `hooks graph` leave out the safeguards of `pre_update`: the rehearsal and the
+// backup that a deploy adds to that phase.
 import type { SharedServices } from '../../../app/remote/shared-services.ts';
 import { ignoreFault } from '../../../core/fault.ts';
 import type { HookPhase } from '../../../core/spec/kinds/hooks.ts';
 import type { CommandContext } from '../../command.ts';
 
-/** Returns whether the phase has any. */
+/** Returns whether the phase has safeguards. */
 export async function mentionSafeguards(
   io: CommandContext['io'],
   hooks: SharedServices['hooks'],
   input: { readonly stack: string; readonly phase: HookPhase },
 ): Promise<boolean> {
   if (input.phase !== 'pre_update') return false;
-  // The deployed hooks can run even if the newest commit is invalid.
+  // An error is ignored, because the deployed hooks can run even if the newest commit is invalid.
   const safeguards = (await hooks.show(input).catch(ignoreFault))?.[0]?.safeguards;
   if (!safeguards) return false;
   const steps = safeguards.takesBackup

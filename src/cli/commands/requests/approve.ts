@@ -173,7 +173,8 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const { statement, evaluation: after } = details;
   const { lacks, principal } = statement;
   const isCancellation = action === 'reject' || action === 'withdraw';
-  // A cancellation never expires, so it also stops a request that is refused now and signed properly later.
+  // A signature is published if it counts or may count later. A rejection or withdrawal never expires, so it also stops
+  // a request that is refused now and signed properly later.
   const mayCount =
     lacks === null ||
     lacks.untilMs !== undefined ||

@@ -9,7 +9,10 @@ import { openPushRemote, requireRemote } from '../../publish.ts';
 export interface Route {
   /** Null if nothing is pushed. */
   readonly remote: CloneRemote | null;
-  /** Set if the request goes to the deployed branch because the command is to run it, and not because of --push. */
+  /**
+   * Set if the request is pushed straight to the deployed branch so that it runs now: with --wait, or in an interactive
+   * restore on the controller's host. --push alone does not set it.
+   */
   readonly isDirect: boolean;
   /** Set if the controller would find the request without a push, because it follows this very checkout. */
   readonly isWatched: boolean;
@@ -34,7 +37,8 @@ export async function chooseRoute(context: CommandContext, local: CloneService, 
   const { io, flags } = context;
   const isAsked = io.interactive && !flags['yes'];
   const isNamed = flags['push'] === true || flags['pr'] === true;
-  // An upgrade cannot use the controller's state, because it opens the repository instead, to read the new image.
+  // An upgrade request does not look for this host's controller. A command opens the application only once, and an
+  // upgrade must open it on the clone, to read the new image.
   const needsHost = kind !== 'Upgrade' && (isAsked || isNamed || flags['wait'] === true);
   const host = needsHost ? await findOwnController(context, local) : null;
   if (flags['wait'] && host === null)

@@ -1,4 +1,5 @@
-// Creates a request: pins its archive, has the requester review it, signs it, publishes it and may follow it.
+// Creates a request: resolves its archive to a full ID, has the requester review it, signs it, publishes it and may
+// wait for its result.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneService } from '../../../app/clone/clone-service.ts';

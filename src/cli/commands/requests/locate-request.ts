@@ -17,7 +17,7 @@ import { chooseFromList } from '../../choose.ts';
 import { type CommandContext, type Flags, textFlag } from '../../command.ts';
 import { formatDetailRow, quoteFileText } from '../../views/approval.ts';
 
-/** A shorter prefix could be matched by a file that was made for that purpose. */
+/** The minimum length of --sha256. An attacker could craft another request file that matches a shorter prefix. */
 const SHA256_DIGITS = 16;
 
 export interface LocatedRequest {

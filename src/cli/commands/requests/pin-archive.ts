@@ -46,7 +46,7 @@ export async function pinArchive(
   const inventory = await readInventory(context, service, commit, typed['archive']);
   const checkout = inventory?.isComplete ? undefined : await context.checkout?.(service.clone.folder);
   const declared = checkout ? listDeclaredStacks(checkout, await context.bundled()) : [];
-  // A stack that exists now takes precedence over one that only has archives, such as the old copy after a move.
+  // A stack that exists now takes precedence over one that only has archives, such as a moved stack on its old node.
   const document = pinOrigins(
     inventory,
     pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]),
@@ -104,7 +104,7 @@ function pinOrigins(inventory: ControllerInventory | null, document: RequestDocu
   return { ...document, from: Object.fromEntries(origins) };
 }
 
-/** Pins a list of archives, of which each holds some of the stacks. */
+/** Resolves a comma-separated list of archives to full IDs. Each archive holds some of the stacks to recover. */
 function pinSeveral(
   inventory: ControllerInventory | null,
   document: RequestDocument,
@@ -150,7 +150,11 @@ async function chooseArchive(
   return chooseFromList(context, 'Which archive?', candidates.slice(0, MAX_CHOICES), describe);
 }
 
-/** The state directory is more current than the status document, but on a laptop it may be that of a local trial. */
+/**
+ * Reads the controller's stacks and archives from this machine's state directory, or else from the status document that
+ * the controller publishes in git. The state directory is more current, but on a laptop it may be that of a local
+ * trial. It therefore loses if the document lists archives and the two have none in common.
+ */
 async function readInventory(
   context: CommandContext,
   service: CloneService,

@@ -18,9 +18,11 @@ export class Answers {
   readonly #context: CommandContext;
   readonly #host: SetupHost;
   readonly #used = new Set<string>();
-  /** A flag may name a pipe, which can be read only once. */
+  /**
+   * The content of the files that flags name. It is kept because a flag may name a pipe, which can be read only once.
+   */
   readonly #files = new Map<string, string>();
-  /** Whether another attempt could get other answers. */
+  /** Whether repeating the current question could get other answers, because the user can be prompted. */
   #mayRetry = false;
   #isRetry = false;
 
@@ -118,7 +120,7 @@ export class Answers {
     return lines.slice(lines.findIndex(hasText), lines.findLastIndex(hasText) + 1).join('\n');
   }
 
-  /** No shell has expanded a typed path. */
+  /** Makes a path absolute. It also expands `~/`, because no shell has done that for a path typed at a prompt. */
   resolve(path: string): string {
     return path.startsWith('~/') ? join(this.#host.home, path.slice(2)) : resolve(path);
   }

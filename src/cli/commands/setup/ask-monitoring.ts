@@ -27,7 +27,8 @@ export async function askDashboard({ host, answers, draft, pass }: Interview): P
   await host.testAddress(listen, api.listen);
   draft.replace(['api', 'listen'], listen);
   pass('dashboard', `${listen} is free`);
-  // A server that was already on keeps its ways to sign in, which may be in variables.
+  // No token or webhook secret is generated for a server that was already on. It keeps its ways to sign in, which may
+  // be in environment variables.
   if (api.listen !== undefined) return;
   for (const [key, name] of Object.entries(GENERATED)) {
     if (key in api) continue;

@@ -16,7 +16,7 @@ const FORMS = 'https://HOST/BUCKET, s3://BUCKET, sftp://USER@HOST/PATH, /FOLDER 
 export interface KitAnswer {
   readonly path: string;
   readonly recipients: readonly string[];
-  /** Empty with recipients. */
+  /** Empty if the kit is encrypted to `recipients`. */
   readonly passphrase: string;
 }
 
@@ -62,7 +62,8 @@ async function askStore(
   const { answers, draft } = interview;
   if (/^[/.~]/.test(address)) return { kind: 'dir', directory: answers.resolve(address) };
   const url = URL.parse(address);
-  // Naming the store again is how a person replaces its key at the prompt.
+  // A known store keeps its access key unless new credentials are passed. Passing --offsite again on a terminal also
+  // replaces the key, which is then asked for.
   const keepsKey =
     known !== undefined && !answers.hasAny([CREDENTIALS]) && (!answers.canAsk || !answers.hasAny(['offsite']));
   if (keepsKey && !answers.hasAny(['offsite-region'])) return known;
@@ -124,7 +125,8 @@ export async function askKit(interview: Interview, isCurrent: boolean, isDryRun:
   await host.testKit(path, recipients);
   if (recipients.length > 0 || isDryRun) return { path, recipients, passphrase: '' };
   if (fromShell) return { path, recipients, passphrase: fromShell };
-  // A kit that cannot be renewed must not keep a script from replacing an expired token.
+  // Without a passphrase or a prompt, the existing kit is left as it is. An error would keep a script from using setup
+  // to replace an expired token.
   if (!hasFile && !answers.canAsk && path === kitPath && answers.flag('kit') === undefined) {
     warn('the recovery kit is not renewed without its passphrase; pass --passphrase-file');
     return null;

@@ -22,10 +22,12 @@ export async function addPlaces({ host: { found }, answers, clone, env, draft }:
   const addPath = (key: 'state' | 'overlay', path: string): void => {
     if (config[key] === undefined || resolve(found.workDir, config[key]) !== path) draft.add([key], path);
   };
-  // The service of a user may have another default than their shell.
+  // The state directory is written to the settings unless it is root's default, because a user's systemd service may
+  // have another default than their shell.
   if (found.stateDir !== '/var/lib/windlass' || config.state !== undefined) addPath('state', found.stateDir);
   const named = answers.flag('overlay') ?? env['WINDLASS_OVERLAY'];
-  // An overlay would move the relative mounts of stacks that were deployed without one.
+  // The checkout becomes the overlay only in a new installation. Adding an overlay later would move the relative mounts
+  // of the stacks that were deployed without one.
   const implied = found.isUsed || config.sources ? found.overlay : clone?.folder;
   if (named) addPath('overlay', named === NONE ? NONE : resolve(named));
   else if (implied && (config.overlay ?? config.nodes?.['local']?.overlay) === undefined) addPath('overlay', implied);
@@ -88,7 +90,10 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   return branch ? { ...compared, ref: branch, remote: target } : null;
 }
 
-/** Without the files of `init`, the controller would also deploy the projects that those leave out. */
+/**
+ * Refuses a checkout whose fleet.yaml is not committed. Without it, the controller would also deploy the projects that
+ * `windlass init` has left out.
+ */
 async function requireCommittedFleet({ clone, host }: Interview, commit: string | null): Promise<void> {
   if (commit === null) throw new UsageError('this checkout has no commit\n  help     run `windlass init`, and commit');
   if ((await host.readFile(`${clone?.folder}/fleet.yaml`)) !== null && !(await clone?.file(commit, 'fleet.yaml')))

@@ -2,7 +2,7 @@
 // answer, so a later run would ask again.
 import type { Interview } from './interview.ts';
 
-/** It has the flag of one question on each line. */
+/** The file beside windlass.yaml that lists the declined questions, with the name of one flag on each line. */
 export const DECLINED_FILE = 'setup-declined';
 
 async function listDeclined({ host, draft }: Interview): Promise<readonly string[]> {
@@ -10,7 +10,7 @@ async function listDeclined({ host, draft }: Interview): Promise<readonly string
   return (draft.files.get(path) ?? (await host.readFile(path)) ?? '').split(/\s+/).filter(Boolean);
 }
 
-/** Passing the flag asks the question anew. */
+/** Whether the question was answered with `none` before. That answer is ignored if its flag is passed now. */
 export const wasDeclined = async (interview: Interview, flag: string): Promise<boolean> =>
   !interview.answers.hasAny([flag]) && (await listDeclined(interview)).includes(flag);
 

@@ -22,7 +22,8 @@ const hasController = ({ service, controller }: SetupPlan): boolean => service !
 export async function planFirstBackups(context: CommandContext, plan: SetupPlan): Promise<readonly FirstBackup[]> {
   const { isUsed, text, movedFrom } = plan.host.found;
   if (!isUsed || text === undefined || movedFrom !== null) return [];
-  // Only a controller accepts the commits that this run pushes.
+  // The backup settings are read from the checkout only if there is a controller, because nothing else would accept the
+  // commits that this run pushes.
   return (await list(context, plan, hasController(plan) && plan.clone !== null)).due;
 }
 
@@ -60,7 +61,8 @@ export async function takeFirstBackups(
 ): Promise<readonly string[]> {
   const { io, stop } = context;
   if (!plan.host.found.isUsed && plan.service === null) return [];
-  // A stack that is not Ready is backed up all the same, so the result does not count.
+  // The controller first gets time to deploy the new settings. The result of that wait is ignored, because a stack that
+  // is not Ready is backed up all the same.
   if (announced.length > 0 && hasController(plan)) {
     const stacks = announced.map(({ stack }) => formatStackAddress(stack));
     await plan.tryCommand(['reconcile', ...stacks, '--wait', '--fail-fast', '--timeout', RECONCILE_TIMEOUT]);
@@ -85,7 +87,7 @@ export async function takeFirstBackups(
     if (await succeeds('backup', address)) taken.push(backup);
     else failures.push(`windlass backup ${address}`);
   }
-  // The copies come before the drills, which take longer and protect nothing.
+  // The archives are copied to the replicas before the drills, which take longer and protect nothing.
   if (taken.length > 0 && plan.draft.config.archives?.replicas?.length && !(await succeeds('backups', 'replicate')))
     failures.push('windlass backups replicate');
   for (const address of taken.flatMap(({ stack, hasDrill }) => (hasDrill ? formatStackAddress(stack) : [])))

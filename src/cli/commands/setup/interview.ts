@@ -11,7 +11,7 @@ export interface Interview {
   readonly clone: Clone | null;
   /** The shell's variables. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** A question changes it, and the change is dropped if the question throws. */
+  /** The settings and files that setup will write. A question's changes to them are dropped if the question throws. */
   readonly draft: Draft;
   /** Reports a test that has passed. */
   pass(subject: string, result: string): void;

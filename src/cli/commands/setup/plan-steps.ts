@@ -51,7 +51,7 @@ export async function describeFiles({ host, draft }: Interview, variables: Varia
 
 function listAddedLines(before: string, after: string): readonly string[] {
   const remaining = before.split('\n');
-  // An edited line may have had a secret URL.
+  // A URL that was already in the settings is hidden in the list of changed lines, because it may be a secret.
   const hideOldUrl = (url: string): string => (before.includes(url) ? '…' : url);
   return after.split('\n').flatMap((line) => {
     const index = remaining.indexOf(line);

@@ -80,7 +80,8 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   const branch = await ask(askSource);
   for (const question of [askDashboard, askReceiver, askOffsite]) await ask(question);
   const { keys, signingKey } = await ask((attempt) => askApprover(attempt, branch));
-  // A stray DOCKER_HOST in a later shell must not redirect a service that works.
+  // The shell's variables are copied to the service only the first time, so that a stray DOCKER_HOST in a later shell
+  // cannot redirect a service that works.
   const variables = controller.isRunning || service?.isEnabled ? {} : host.listNewVariables(interview.draft);
   const files = await describeFiles(interview, variables);
   const changesSettings = files.length > 0 || keys.length > 0;

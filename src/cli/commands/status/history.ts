@@ -69,7 +69,10 @@ function formatRehearsals(runs: readonly RunRecord[]): string {
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
 }
 
-/** Of the attempts at one version, only the newest is shown. A rehearsal's log is among its details. */
+/**
+ * Formats the container logs that failed runs have kept. Of several attempts at one version, only the newest is shown.
+ * A rehearsal's log is left out, because it is printed with the rehearsal's details.
+ */
 function formatKeptLogs(runs: readonly RunRecord[]): string {
   const versions = Map.groupBy(
     runs.filter(({ log, rehearsal }) => log && !rehearsal),

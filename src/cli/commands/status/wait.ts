@@ -49,7 +49,8 @@ export const command: Command = {
     for (const { stack, cause } of unmet) {
       if (endedEarly) io.log(cause === undefined ? `${stack} is not Ready yet` : formatFailure(stack, cause));
       else {
-        // More people may read the output of a CI job than the logs of its containers.
+        // The container log is left out of the status, because more people may read the output of a CI job than may
+        // read the logs of the containers.
         const { keptLog: _log, ...status } = await app.stacks.get({ stack });
         io.log(`${stack} is not ${type}${cause === undefined ? '' : `: ${cause}`}`);
         io.log(formatStatus(io.stderrPainter, status, app.system.nowMs()));

@@ -32,7 +32,9 @@ export const command: Command = {
   },
 };
 
-/** A local stack needs its node only if the name also exists on another. */
+/**
+ * Lists the stack names to complete. A stack on `local` gets `@local` only if another node has a stack of that name.
+ */
 const listAddresses = (ids: readonly string[]): string[] =>
   ids.map((id) => (ids.some((other) => other !== id && getProjectName(other) === id) ? formatStackAddress(id) : id));
 

@@ -43,7 +43,7 @@ export const command: Command = {
   },
 };
 
-/** Nobody would notice a typing error until the host is lost. */
+/** Asks for the passphrase twice, because nobody would notice a typing error until the host is lost. */
 async function choosePassphrase(context: CommandContext): Promise<string> {
   const passphrase = await askPassphrase(context, 'Passphrase for the kit: ');
   if (passphrase !== (await askPassphrase(context, 'Repeat it: ')))

@@ -95,7 +95,8 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   const number = version.version;
   if (flags['tag'] === true && !isCommitted)
     throw new UsageError('--tag needs the policy file to be committed; sign without --tag');
-  // Admins who only add tags cannot conflict on the branch.
+  // A committed policy is signed with only a tag when it is pushed, so that several admins cannot conflict on the
+  // branch.
   const tag = isCommitted && (flags['tag'] === true || remote !== null);
   const wantsPullRequest = flags['pr'] === true;
   if (wantsPullRequest && from !== undefined)
@@ -180,7 +181,7 @@ async function reviewPolicy(
   warnIfNotAdmin(context, authority, version, fingerprint, signer.principal);
   if (!isTagOnly && signer.principal !== null && fingerprint !== null) {
     const { principals } = await loadPolicySigners(version, new Uint8Array());
-    // The statement would count, but the new policy would then refuse to deploy the commit that carries it.
+    // The signature would count, but the new policy would then refuse to deploy the commit that carries it.
     if (principals.get(fingerprint) !== signer.principal)
       warn(
         `version ${number} removes your key, so this commit will not be deployed if \`trust.deploy\` is head or all; pass --tag, or sign with a key that remains`,

@@ -32,7 +32,7 @@ export const set: Command = {
         'cannot take a secret from the command line, where other users of this host can read it\n  help     rotate that secret, then pipe the value in, use --from-file, or omit it to be prompted',
       );
     const key = args[0] ?? '';
-    // The flag has become a list if it names a stack with several copies.
+    // `resolveStackArguments` has turned --scope into a list if it names a stack that runs on several nodes.
     const copies = listFlag(flags, 'scope').map((scope) => readScopeFlag({ scope }, null));
     const scopes = copies.length > 0 ? copies : [readScopeFlag(flags, 'fleet')];
     const file = textFlag(flags, 'from-file');
