@@ -32,7 +32,7 @@ export interface ControllerScope {
   readonly onTiming?: ((timing: WorkTiming) => void) | undefined;
 }
 
-/** The scope of one node's parts. Its `deps` and `ctx` act on that node. */
+/** What the parts of the controller that serve one node share. Its `deps` and `ctx` act on that node. */
 export interface NodeScope extends ControllerScope {
   readonly node: string;
   /** Whether no other node is configured, so that waiting for this one delays nothing else. */

@@ -1,4 +1,5 @@
-// Keeps the controller's own backups current in the background, and stops a controller that a bootstrap has replaced.
+// Keeps the controller's own backups current in the background. It also stops this controller once `windlass bootstrap`
+// has set up a successor from those backups.
 import { waitAtMost } from '../core/async/race.ts';
 import { asFault } from '../core/fault.ts';
 import type { BackupStore } from '../operations/self-backup/backup-store.ts';
@@ -14,7 +15,7 @@ import type { ControllerScope } from './scope.ts';
 
 /** How often the controller checks whether its state has changed. */
 export const SELF_BACKUP_CHECK_MS = 2_000;
-/** A backup waits until the state rests, but no longer than this. */
+/** A backup waits until the controller's state has stopped changing, but no longer than this. */
 const MAX_DELAY_MS = 30_000;
 /** The stores are listed as often as the source is polled, within these limits. */
 const [MIN_LIST_MS, MAX_LIST_MS] = [5_000, 60_000];
@@ -31,7 +32,7 @@ interface StoreProgress {
 
 export class SelfBackupSchedule {
   readonly #replaced = new AbortController();
-  /** Aborts with CONTROLLER_REPLACED. */
+  /** Aborts with CONTROLLER_REPLACED once a store shows that another controller has taken over from this one. */
   readonly replaced = this.#replaced.signal;
   readonly #scope: ControllerScope;
   readonly #listMs: number;
@@ -39,7 +40,10 @@ export class SelfBackupSchedule {
   readonly #ended = new AbortController();
   #backup: SelfBackup | null = null;
   #lastMark = '';
-  /** The sealed variables as this process left them. */
+  /**
+   * The controller's encrypted environment variables in the state, as this process last left them. If another process
+   * has changed them, they are recorded again.
+   */
   #variables: string | null | undefined;
   #lastProblem: string | null = null;
 
@@ -48,13 +52,16 @@ export class SelfBackupSchedule {
     this.#listMs = Math.min(MAX_LIST_MS, Math.max(MIN_LIST_MS, pollMs ?? MAX_LIST_MS));
   }
 
-  /** The first recovery kit turns the backups on. */
+  /** Whether the controller backs itself up. Writing the first recovery kit turns these backups on. */
   get isEnabled(): boolean {
     const { deps } = this.#scope;
     return canBackUp(deps) && deps.state.controller.selfBackup.get() !== null;
   }
 
-  /** Throws CONTROLLER_REPLACED. A host that comes back must not deploy, or run requests, before it has looked. */
+  /**
+   * Throws CONTROLLER_REPLACED if a store shows that another controller has taken over. A host that comes back after an
+   * outage must not deploy, or run requests, before it has checked this.
+   */
   async assertNotReplaced(): Promise<void> {
     const { deps } = this.#scope;
     const record = deps.state.controller.selfBackup.get();
@@ -122,14 +129,17 @@ export class SelfBackupSchedule {
     progress.behindSinceMs = null;
   }
 
-  /** Stores the last changes, and that no controller runs any more. Never throws. */
+  /**
+   * Backs up the last changes when the controller ends, with the note that no controller runs any more. Never throws.
+   */
   async finish(isSinglePass: boolean): Promise<void> {
     const { clock } = this.#scope.deps;
     const work = async (): Promise<void> => {
       const deps = this.#findUsable();
       if (deps === null) return;
       const { selfBackup, backupCopies } = deps.state.controller;
-      // A pass may have been started by hand, without the timer's variables.
+      // `run --once` may have been started by hand, without the environment variables that its timer sets. It therefore
+      // adds to the recorded variables, and does not replace them.
       if (isSinglePass) await recordVariables(deps, 'add');
       const backup = new SelfBackup(deps, selfBackup.get()?.id ?? '', null);
       const mark = await backup.mark();
@@ -146,7 +156,10 @@ export class SelfBackupSchedule {
     this.#ended.abort();
   }
 
-  /** Returns null until the first recovery kit exists. */
+  /**
+   * Returns the dependencies for a backup, or null if none may be taken: before the first recovery kit exists, while
+   * the kit belongs to other settings, and after this controller has ended or been replaced.
+   */
   #findUsable(): BackupDependencies | null {
     const { deps } = this.#scope;
     const record = deps.state.controller.selfBackup.get();

@@ -44,7 +44,8 @@ export class SinglePass {
     await this.#runStep(() => source.refresh(TRIGGER));
     const prompt = this.#listReachable();
     await this.#runDueWork();
-    // The other nodes have not waited for those that were slow to answer.
+    // The work above did not wait for the nodes that were slow to answer. If one has answered since, the work runs
+    // again.
     await Promise.all(nodes.all.map((node) => node.waitWhileReachable(node.idle())));
     if (nodes.all.length > 1 && this.#listReachable().some((node) => !prompt.includes(node))) await this.#runDueWork();
     const checks = this.#listReachable().map((node) => node.waitWhileReachable(node.monitor.health.checkOnce()));
@@ -108,7 +109,10 @@ export class SinglePass {
     });
   }
 
-  /** Each of these parts can start work in the others, so all must be idle at the same time. */
+  /**
+   * Waits until the source reconciler, the request runner and the nodes are idle. Each can start work in the others, so
+   * all must be idle at the same time.
+   */
   async #drain(): Promise<void> {
     const { nodes, source } = this.#parts;
     const listAwaited = () =>
@@ -120,7 +124,10 @@ export class SinglePass {
     } while (source.isRunning || source.requests.isRunning || listAwaited().some(({ isBusy }) => isBusy));
   }
 
-  /** The queue's own timers check these stacks again. */
+  /**
+   * Waits, for a limited time, while a stack is still starting or is about to be healed or deployed. It only waits,
+   * because the timers of the reconcile queue check those stacks again.
+   */
   async #waitForStartingStacks(): Promise<void> {
     const { deps, revision, stop } = this.#scope;
     const { clock, settings } = deps;

@@ -1,4 +1,5 @@
-// Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
+// Fetches the git repository, accepts or rejects its newest commit (the tip), and starts the work that follows. That
+// includes a resync, which compares the stacks with git and queues those that need work.
 
 import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
@@ -14,7 +15,9 @@ import type { Nodes } from './nodes.ts';
 import { RequestRunner } from './request-runner.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
-/** The other stacks of a commit wait no longer than this for a submodule. */
+/**
+ * How long reading a commit waits for the fetch of a submodule, so that a slow one does not hold up the other stacks.
+ */
 const SUBMODULE_WAIT_MS = 20_000;
 
 export interface SourceReconcilerParts {
@@ -23,7 +26,10 @@ export interface SourceReconcilerParts {
   readonly nodes: Nodes;
 }
 
-/** Requests and host files are checked after a resync, so a series of pushes must not prolong it forever. */
+/**
+ * How many fetches may join one resync, which is a check of the stacks against git. Requests and host files are checked
+ * only after a resync, so a series of pushes must not prolong it forever.
+ */
 const MAX_FETCHES_PER_RESYNC = 10;
 
 export class SourceReconciler {
@@ -94,7 +100,9 @@ export class SourceReconciler {
     await this.#fetching;
   }
 
-  /** A commit that arrives during the resync is fetched at once. */
+  /**
+   * Fetches, and checks the stacks against a new commit. A commit that arrives during that resync is fetched at once.
+   */
   async #fetchAndResync(trigger: string): Promise<void> {
     const { headStart, stop } = this.#scope;
     const resyncs: Promise<void>[] = [];
@@ -148,7 +156,8 @@ export class SourceReconciler {
     this.#isSourceCurrent = this.#isReachable && rejection === null;
     // Accepting the mirror's old tip does not end an outage of the source.
     if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
-    // The next commit may arrive before the resync of this one starts.
+    // A stack that was restored before git declared it stays held at its first declaration. That is recorded now,
+    // because the next commit may arrive before the stacks are checked against this one.
     bindRestoreHolds(deps, revision.snapshot);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
@@ -183,7 +192,10 @@ export class SourceReconciler {
     return rejection;
   }
 
-  /** Loads the pending restores first, so that no stack is deployed without its data. */
+  /**
+   * Makes the commit the one in effect. Its pending restores are loaded first, so that no stack is deployed without its
+   * data.
+   */
   async #activate(snapshot: FleetSnapshot): Promise<void> {
     const { revision } = this.#scope;
     await revision.loadPendingRestores(snapshot.revision.commit);

@@ -13,7 +13,8 @@ export function reportStackOutages(scope: ControllerScope, stacks: readonly stri
   for (const name of stacks) {
     if (revision.snapshot?.fleet.broken.has(name) && !isInInventory(deps, name)) continue;
     const ready = deps.store.conditions(name).find((condition) => condition.type === 'Ready');
-    // A removed stack keeps the last commit that declared it, which tells its neighbours from its successor.
+    // The status of a stack that was removed from git keeps the last commit that declared it. That commit tells the
+    // stacks that existed beside it from a new stack that may be its successor.
     const commit = (!revision.isManaged(name) && ready?.revision) || revision.commit;
     const isReported = ready?.reason === FAULT_REASONS[fault.code] && ready.revision === commit;
     const dormant = revision.snapshot && findDormantHold(deps, revision.snapshot.fleet, name);

@@ -66,13 +66,19 @@ interface Reconcile {
   /** The commit that is reconciled. A newer one may arrive meanwhile, and must not be blamed for its errors. */
   readonly commit: string;
   readonly snapshot: FleetSnapshot;
-  /** The restores that were unfinished before the observation, which may show their partial work. */
+  /** The restores that were unfinished before the engine was observed. The observation may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
-  /** The stack's `ActivityWatch.mark` before the observation. If it changes, the observation is stale. */
+  /**
+   * Identifies the other work on the stack, such as a backup, before the engine was observed. It comes from
+   * `ActivityWatch.mark`. If it changes, the observation is stale.
+   */
   readonly activities: string;
   /** When the stack's rollback was asked for, as known before the evaluation. */
   readonly rollbackAskedAtMs: number | undefined;
-  /** Set while the applied revision is healed in place of a blocked one, which the status must go on describing. */
+  /**
+   * Set if the newest revision cannot be deployed, and this reconcile heals the deployed revision instead. The status
+   * must go on saying why the newest one is blocked.
+   */
   readonly blockage?: Blockage;
 }
 
@@ -100,7 +106,10 @@ export class StackReconciler {
   readonly #slots: Semaphore;
   readonly #activities: ActivityWatch;
   readonly #partialHealer: PartialHealer;
-  /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
+  /**
+   * By stack, the failure whose retry the stack waits for. The status must keep showing that failure while the deployed
+   * revision is healed.
+   */
   readonly #blockages = new Map<string, Blockage>();
 
   constructor(scope: NodeScope, parts: StackReconcilerParts) {
@@ -144,8 +153,8 @@ export class StackReconciler {
     const index = await monitor.observeStack(name);
     if (!index) return DONE;
     try {
-      // Only the stack's reconcile ends a hold that a commit has released. If other code did, a reconcile that is still
-      // at the commit before could deploy what the hold kept out.
+      // A commit can release a hold, but only the stack's own reconcile deletes that hold. If other code deleted it, a
+      // reconcile that still works on the previous commit could deploy what the hold kept out.
       await endBoundHold(ctx, name, snapshot);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
@@ -166,7 +175,8 @@ export class StackReconciler {
       void resync.run(run.trigger);
       return DONE;
     }
-    // A stack that git declares on its new node during a move lacks only what the request is bringing.
+    // During a move, git may declare the stack on its new node before the move request has brought it there. Its
+    // evaluation then fails only for lack of what the request brings, so the stack is reported as held.
     const arrival =
       evaluation.kind !== 'evaluated' && deps.store.applied(name) === null
         ? BLOCKING_STATES.claim(deps, { stack: name })
@@ -182,7 +192,8 @@ export class StackReconciler {
         return this.#reconcileSnapshot(name, triggers);
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
     }
-    // A rolled back stack is not evaluated at its declaration in git.
+    // Holds are judged by the stack as git declares it now, whereas a rolled back stack was evaluated at an older
+    // commit.
     const declared = { ...evaluation, snapshot, stack: snapshot.fleet.stacks.get(name) ?? evaluation.stack };
     const hold = revision.findHold(declared.stack, run.restoring);
     if (hold && isRestoredHold(hold)) return this.#healRestored(run, declared, hold);
@@ -194,7 +205,10 @@ export class StackReconciler {
     return this.#reconcileEvaluated(run, evaluation);
   }
 
-  /** An evaluation from before a manual rollback would deploy the rejected version once more. */
+  /**
+   * Whether other work on the stack has changed, or someone has asked for a rollback, since this reconcile began. An
+   * evaluation from before a manual rollback would deploy the rejected version once more.
+   */
   #isStale({ name, activities, rollbackAskedAtMs }: Reconcile): boolean {
     const request = readRollback(this.#scope.deps, name)?.request;
     return this.#activities.mark(name) !== activities || (request !== undefined && request.atMs !== rollbackAskedAtMs);
@@ -210,7 +224,10 @@ export class StackReconciler {
     return stopped.size > 0 && diff.changes.length > 0;
   }
 
-  /** Keeps the status of a stack that is not ready anyway, because setting it again later would repeat its event. */
+  /**
+   * Reports that the stack is being backed up. A stack that is not Ready anyway keeps its status, because setting that
+   * status again after the backup would repeat its event.
+   */
   #reportBackup(name: string): ReconcileResult {
     const { deps, reporter } = this.#scope;
     const ready = deps.store.conditions(name).find(({ type }) => type === 'Ready');
@@ -229,7 +246,7 @@ export class StackReconciler {
     let current = restored;
     if (restored && needsHealOnly(restored) && !revision.blocksHeal(declared.stack)) {
       const blockage = { evaluated: null, outcome: getHoldOutcome(hold), commit: run.commit };
-      // The archive has the settings from the time of its backup.
+      // The drift policy comes from git, because the archive has the stack's settings from the time of the backup.
       const stack = { ...restored.stack, drift: declared.stack.drift };
       result = await this.#reconcileEvaluated({ ...run, blockage }, { ...restored, stack });
       current = await observeAgain(ctx, restored).catch(() => null);
@@ -254,7 +271,7 @@ export class StackReconciler {
     const evaluated = blockage.evaluated && (await ctx.evaluator.reevaluate(blockage.evaluated, index));
     if (this.#isStale(run)) return DONE;
     if (evaluated && blockage.evaluated && isAtAppliedState(evaluated)) {
-      // A heal is what failed, so the services that it did not repair wait for its retry.
+      // What failed was a heal and not an update. The services that it did not repair are left alone until its retry.
       const unrepaired = blockage.evaluated.diff.changes.map(({ service }) => service);
       // Someone else has made the repair, so the stack need not look broken until the retry.
       const isRepaired = unrepaired.length > 0 && evaluated.diff.changes.length === 0;
@@ -277,7 +294,8 @@ export class StackReconciler {
     const { ctx, revision, queue, reporter } = this.#scope;
     const { name, trigger, commit } = run;
     const blockage = { evaluated, outcome, commit };
-    // A heal that failed is repeated after its backoff, unless it is itself what is blocked.
+    // A failed heal of the deployed revision is retried here once its backoff has passed. It is not retried if that
+    // heal is itself the blocked work that is being reported.
     const retriesHeal = !queue.isEarly(name) && !(evaluated && isAtAppliedState(evaluated));
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
     const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
@@ -285,7 +303,8 @@ export class StackReconciler {
     if (!drifted && !this.#isStale(run)) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
     await this.#partialHealer.abandonStops(name, blockage, index);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
-    // No event tells that the tasks of a paused update have stayed up for long enough.
+    // An update that Swarm has paused may continue once its new tasks have stayed up for long enough. No event
+    // announces that moment, so a timer queues the stack.
     const proofMs = evaluated
       ? findContinuationTime(evaluated, ctx.deps.store.attempt(name)) - evaluated.index.observed.atMs
       : 0;
@@ -356,9 +375,10 @@ export class StackReconciler {
         return this.#report(run, evaluated, outcome);
       return this.#reportBlocked(run, evaluated.index, evaluated, outcome);
     }
-    // The resync that follows the request deploys the stack.
+    // A request blocks the stack. No retry is needed, because all stacks are checked again when the request has ended.
     if (blocked) return this.#report(run, evaluated, { kind: 'held', reason: blocked.reason });
-    // An interrupted heal may itself have stopped the containers.
+    // Stopped containers get a grace period before they are healed, and only other drift is repaired now. There is no
+    // such period after an interrupted heal, which may itself have stopped the containers.
     if (decision.kind === 'heal' && !facts.isRevert && grace && evaluated.attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(evaluated, [], run.trigger);
       const { changes } = facts;
@@ -385,8 +405,8 @@ export class StackReconciler {
   }
 
   /**
-   * Heals drift while an update is rehearsed. Another process may have stored the attempt of that deploy, but it has
-   * changed nothing yet.
+   * Heals drift while an update is rehearsed. Another process may already have recorded that update as an unfinished
+   * deploy, but it has not changed any container yet.
    */
   async #healBesideRehearsal({ name, trigger }: Reconcile, index: ObservedIndex): Promise<void> {
     const { deps, ctx } = this.#scope;

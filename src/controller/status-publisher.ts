@@ -14,7 +14,7 @@ export class StatusPublisher {
     this.#scope = scope;
   }
 
-  /** Never throws. */
+  /** Publishes the status document if that is due, and backs off after a failure. Never throws. */
   async runDue(): Promise<void> {
     const { ctx, deps, reporter, stop } = this.#scope;
     const { clock } = deps;

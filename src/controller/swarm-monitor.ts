@@ -11,7 +11,7 @@ import type { NodeScope } from './scope.ts';
 const POLL_MS = 3_000;
 /** Events come in bursts, and a burst needs only one observation. */
 const DEBOUNCE_MS = 250;
-/** An event stream whose packets are dropped never fails by itself. */
+/** The event stream is reopened this often, because a stream whose packets are dropped never fails by itself. */
 const STREAM_LIFETIME_MS = 5 * 60_000;
 
 export class SwarmMonitor {
@@ -36,7 +36,10 @@ export class SwarmMonitor {
     return this.#outage !== null;
   }
 
-  /** Call this with the result of an observation. The node's monitor announces the outages of the engine itself. */
+  /**
+   * Records why the Swarm could not be observed, or null if it could, and announces the start and end of an outage. An
+   * outage of the engine itself is announced by the node's monitor.
+   */
   report(fault: Fault | null, { isQuiet = false } = {}): void {
     const { deps, reporter, node } = this.#scope;
     this.#outage = fault;

@@ -32,7 +32,7 @@ export function toDiskSpace(
   };
 }
 
-/** `margin` multiplies the limits. */
+/** Rates a disk by its free bytes and inodes. `margin` multiplies the limits below which it counts as low or full. */
 export function judgeDisk({ freeBytes, totalBytes, inodes }: DiskSpace, margin = 1): DiskLevel {
   for (const level of ['full', 'low'] as const) {
     const { share, bytes } = LIMITS[level];

@@ -11,7 +11,10 @@ export const ENGINE_UNAVAILABLE_CODES = [
   ...SWARM_UNAVAILABLE_CODES,
 ] as const;
 
-/** Only the node's Swarm stacks are affected. Its Compose stacks are not. */
+/**
+ * Whether the error means that the node's Swarm cannot be used. That affects its Swarm stacks, but not its Compose
+ * stacks.
+ */
 export const isSwarmUnavailable = (code: string): boolean => SWARM_UNAVAILABLE_CODES.some((known) => known === code);
 
 export const isEngineUnavailable = (code: string): boolean => ENGINE_UNAVAILABLE_CODES.some((known) => known === code);

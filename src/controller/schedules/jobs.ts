@@ -1,4 +1,5 @@
-// A node's jobs: those whose slot is due, and those whose process has exited. Each job has a lane of its own.
+// Starts a node's jobs when their schedule says so, and resumes the running jobs whose Windlass process has exited.
+// Each job has its own lane in the scheduler, so it does not queue behind another job.
 import { listRunningJobs } from '../../operations/guards/blocking-states.ts';
 import { findBlocker } from '../../operations/guards/find-blocker.ts';
 import { getJobStatus, updateJobPause } from '../../operations/jobs/job-schedule.ts';
@@ -17,7 +18,10 @@ export interface JobParts {
 
 const TRIGGER = 'job ended';
 
-/** Follows the jobs that no process watches, and wakes the work that waited for a stack's jobs. */
+/**
+ * Takes over the running jobs that no Windlass process watches. When a stack's last job has ended, it also wakes the
+ * deploy or request that waited for that.
+ */
 export function followJobs({ scope, resync }: NodeController, { isAvailable, refresh }: JobParts): DueWork {
   const { deps, ctx, queue, revision, stop, abort, owns } = scope;
   /** Since when each stack has had a running job. */

@@ -1,5 +1,5 @@
-// Follows the engine's event stream and reconnects forever. After a reconnect the listener must resync, because events
-// were missed.
+// Follows the engine's event stream and reconnects forever. After a reconnect the listener must check all stacks again,
+// because events were missed.
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';

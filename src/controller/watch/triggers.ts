@@ -35,7 +35,8 @@ export async function watchTriggers(
       for (const name of trigger.stack === '' ? declared : trigger.stack === FLEET ? [] : [trigger.stack]) {
         // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
         if (trigger.fetch) resetOneShotAttempts(deps, name);
-        // The status keeps a failure during its retry, and `wait` must not take it for the answer to this trigger.
+        // The status goes on showing an old failure while the stack is retried. The retry is recorded, so that
+        // `windlass wait` does not take the old failure for the result of this trigger.
         if (hasUnresolvedFailure(deps.store.conditions(name)))
           deps.state.controller.pendingRetries.put(name, trigger.atMs);
         deploys.supersedeIfRolledBack(name);

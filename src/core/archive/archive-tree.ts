@@ -1,4 +1,4 @@
-// Presents the payloads and sealed files of an archive as one tree, in which a path selects files.
+// Presents the payloads and the encrypted ("sealed") files of an archive as one tree, in which a path selects files.
 // Paths are byte strings, with one character for each byte, because the names in a tar need not be UTF-8.
 
 import { Fault } from '../fault.ts';
@@ -17,7 +17,10 @@ export type ArchiveRoot =
   | { readonly path: string; readonly payload: PayloadRecord; readonly sealed?: undefined }
   | { readonly path: string; readonly sealed: FileRecord; readonly payload?: undefined };
 
-/** Accepts text, and the names of a `TarEntry`. */
+/**
+ * Converts a name to a string with one character for each byte. It accepts ordinary text, and the names of a
+ * `TarEntry`, in which lone surrogates stand for bytes that are not UTF-8.
+ */
 export const toByteString = (name: string): string =>
   name.isWellFormed()
     ? Buffer.from(name).toString('latin1')
@@ -25,7 +28,10 @@ export const toByteString = (name: string): string =>
 
 export const fromByteString = (path: string): string => Buffer.from(path, 'latin1').toString();
 
-/** Only a host path starts with a slash. The whole tree is ''. */
+/**
+ * Converts a path that the user gave to a path in the archive's tree. Only a host path starts with a slash, and ''
+ * stands for the whole tree.
+ */
 export const parseTreePath = (text: string): string => {
   const path = normalizeArchivePath(toByteString(text));
   return text.startsWith('/') && path !== '' ? `/${path}` : path;

@@ -9,10 +9,16 @@ export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boole
 export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
   volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
 
-/** Whether a restore first boots every service, which rebuilds each volume that the archive holds no data for. */
+/**
+ * Whether a restore starts all of the stack's services an extra time to rebuild data (the "first boot"). That boot
+ * rebuilds each volume that the archive holds no data for.
+ */
 export const hasFullFirstBoot = ({ boot, bootServices }: Manifest): boolean => boot.kind === 'double' && !bootServices;
 
-/** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
+/**
+ * Lists the volumes that a restore creates: those with archived data, and those that the services rebuild when the
+ * restore first starts them. A rebuild must never write to the live volumes.
+ */
 export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
   manifest.volumes.filter(
     (volume) =>

@@ -65,7 +65,7 @@ export class BulkSelector {
   #restoredFiles = 0;
   #isCounted = true;
 
-  /** `needed` comes from an earlier selector that has seen the same entries. */
+  /** `needed` are paths to restore in full. They come from `neededLate` of an earlier selector for the same entries. */
   constructor(folders: readonly string[], sample: Sample | null, needed: Iterable<string> = []) {
     this.#folders = new Set(folders);
     this.#sample = sample;

@@ -8,7 +8,7 @@ import { encodePaxHeader, encodeTarHeader, getTarPadding, MAX_TAR_NAME_BYTES, TA
 const MIB = 1024 * 1024;
 const AVERAGE_PACK_BYTES = 4 * MIB;
 const FULL_PACK_BYTES = 12 * MIB;
-/** A full pack, followed by a project file of the largest size. */
+/** The size limit of a pack. It leaves room for a pack that is almost full and one more file of the largest size. */
 export const MAX_PACK_BYTES = 64 * MIB;
 
 export interface PackedFile {

@@ -7,12 +7,15 @@ interface ListedArchive {
   readonly madeAtMs: number;
 }
 
-/** The last restore into a stack. `stack` and `madeAtMs` are those of its archive. */
+/** Describes the last restore into a stack. `stack` and `madeAtMs` describe the archive that was restored. */
 export interface DataOrigin extends Omit<ListedArchive, 'purpose'> {
   readonly restoredAtMs: number;
 }
 
-/** Returns the best first. The backups whose data a restore has discarded come last, however new they are. */
+/**
+ * Sorts the archives so that the one closest to the stack's last data comes first. The backups whose data a restore has
+ * discarded come last, however new they are.
+ */
 export function rankArchives<Entry extends ListedArchive>(
   listed: readonly Entry[],
   stack: string,

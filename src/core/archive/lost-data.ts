@@ -9,14 +9,17 @@ export type BackupContents = Pick<Manifest, 'madeAtMs' | 'payloads' | 'dataCreat
 
 /** The key of a volume or folder in `dataCreatedAt`. */
 export const toDataKey = ({ kind, name }: { readonly kind: string; readonly name: string }): string =>
-  // A restore may have moved a folder below a generation prefix.
+  // A restore may have put the folder below `.generation-N/`. That prefix is dropped, so that the key stays the same.
   `${kind} ${name.replace(/^\.generation-\d+\//, '')}`;
 
-/** A tar always has an entry for its root. */
+/** Whether the payload holds any data. Even the tar of an empty folder has one entry, for its root. */
 export const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
   kind === 'file' || kind === 'dump' || rebuilt !== undefined || entries.count > 1;
 
-/** Returns the reason to keep each such backup, by ID. `backups` are the intact backups of one stack, in any order. */
+/**
+ * Finds each backup after which data was lost, and returns the reason to keep it, by ID. `backups` are the intact
+ * backups of one stack, in any order.
+ */
 export function findLastBeforeLoss(backups: readonly BackupContents[]): ReadonlyMap<string, string> {
   const oldestFirst = backups.toSorted((a, b) => a.madeAtMs - b.madeAtMs);
   const reasons = new Map<string, string>();
@@ -30,7 +33,10 @@ export function findLastBeforeLoss(backups: readonly BackupContents[]): Readonly
   return reasons;
 }
 
-/** This finds a service that initialised new storage, however much it wrote there. */
+/**
+ * Describes a volume or folder that was recreated between `backup` and `next`, or returns null. This finds a service
+ * that initialised new storage, however much it wrote there.
+ */
 function findReplacement(
   backup: BackupContents,
   next: BackupContents,
@@ -50,15 +56,15 @@ function findReplacement(
 }
 
 /**
- * This finds data that was deleted in place. The backup is released once the data has grown back, so that a spool or a
- * cache that fills and empties does not keep every backup.
+ * Describes data that was deleted in place between `backup` and `next`, or returns null. The loss no longer counts once
+ * the data has grown back, so that a spool or a cache that fills and empties does not keep every backup.
  */
 function findShrinkage(backup: BackupContents, next: BackupContents, later: readonly BackupContents[]): string | null {
   for (const payload of backup.payloads.filter(hasData)) {
     const key = toDataKey(payload);
     const findSame = ({ payloads }: BackupContents) => payloads.find((candidate) => toDataKey(candidate) === key);
     const successor = findSame(next);
-    // A dump has taken the place of the files.
+    // The next backup holds this database as a dump instead of its files, so nothing was lost.
     if (successor?.rebuilt && !payload.rebuilt) continue;
     // A stack may stop archiving one of its volumes on purpose.
     const hasShrunk = successor ? !holdsShare(successor, payload, 0.1) : !next.payloads.some(hasData);
@@ -68,8 +74,8 @@ function findShrinkage(backup: BackupContents, next: BackupContents, later: read
 }
 
 /**
- * The tar's headers and padding hide the loss of small files, and the size of the files hides that of a sparse file's
- * content, so both must hold.
+ * Whether `payload` has at least `share` of the size of `original`. The tar's size and the files' total size must both
+ * reach it, because headers and padding hide the loss of small files, and a sparse file keeps its size without content.
  */
 function holdsShare(payload: PayloadRecord | undefined, original: PayloadRecord, share: number): boolean {
   if (payload === undefined || !hasData(payload) || payload.plainBytes < original.plainBytes * share) return false;

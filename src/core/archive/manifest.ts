@@ -109,14 +109,17 @@ const DatabaseRecord = Type.Object(
     version: Line,
     /** The path in the container. */
     dataDirectory: Path,
-    /** The accounts that had the password of the container's environment, and get it again in a replay. */
+    /**
+     * The database accounts whose password came from the container's environment. Replaying the dump sets that password
+     * for them again.
+     */
     logins: Type.Array(Name, { maxItems: 100 }),
     /** The settings files of the data directory, as JSON. */
     settings: Type.Object(
       { digest: Digest, sizeBytes: Type.Integer({ minimum: 0, maximum: 64 * 1024 * 1024 }) },
       strict,
     ),
-    /** Counted in the dump itself. */
+    /** The number of rows in each table, counted in the dump itself. */
     tables: Type.Array(Type.Object({ name: Text, rows: Count }, strict)),
   },
   strict,
@@ -256,15 +259,18 @@ const optionalFields = {
    */
   failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
-  /** The first boot starts only these and their dependencies, and rebuilds no volume that lacks a payload. */
+  /**
+   * The services that a restore starts, with their dependencies, in order to replay the dumps. If this is set, that
+   * first boot rebuilds no volume that lacks a payload.
+   */
   bootServices: Type.Optional(Type.Array(Service, { minItems: 1, maxItems: 10_000 })),
   /** The project files that `files` does not list. */
   packedFiles: Type.Optional(PackedFiles),
   /** How the backup treated each writable mount. */
   mounts: Type.Optional(Type.Array(Mount, { maxItems: 100_000 })),
-  /** The keys of the external volumes that the stack, being a copy, had replaced with its own. */
+  /** The keys of the external volumes that the stack, being a copy of another stack, had replaced with its own. */
   privateVolumes: Type.Optional(Type.Array(Line, { maxItems: 10_000 })),
-  /** The host paths that it had replaced with folders of its own. */
+  /** The host paths that the stack, being a copy of another stack, had replaced with folders of its own. */
   privatePaths: Type.Optional(Type.Array(Path, { maxItems: 10_000 })),
   dataCreatedAt: Type.Optional(
     mapOf({ type: 'string' }, Line, 'when the volume or folder of each payload was created, by `KIND NAME`'),
@@ -329,8 +335,8 @@ const FIELD_DEFAULTS: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes
   images: [],
   owners: [],
   vault: { keys: [], sealed: null, recipients: [] },
-  // Two boots are the safe default: loading a database dump needs them. `why` is hashed into restore digests, so its
-  // text must not change.
+  // Starting the restored stack twice is the safe default, because loading a database dump needs that. `why` is hashed
+  // into restore digests, so its text must not change.
   boot: { kind: 'double', why: 'the archive does not say, and in doubt it is booted twice' },
   restoreJobs: [],
   quiesced: [],
@@ -367,7 +373,7 @@ const StoredManifest = Type.Object(
   strict,
 );
 
-/** The build compiles these in advance. */
+/** The build compiles validators for these schemas in advance. */
 export const MANIFEST_SCHEMAS = { Manifest, StoredManifest, GroupManifest: Group };
 type SchemaName = keyof typeof MANIFEST_SCHEMAS;
 

@@ -1,7 +1,7 @@
 // Translates the owners of archived files between engines with different userns-remap settings, so that containers see
 // the same owners after a restore.
 
-/** The host's IDs of root in a container, under userns-remap. The other IDs follow in order. */
+/** The user and group ID on the host that a container's root has under userns-remap. The other IDs follow in order. */
 export interface OwnerBase {
   readonly uid: number;
   readonly gid: number;
@@ -21,7 +21,10 @@ const KINDS = ['uid', 'gid'] as const;
 
 const isInRange = (id: number, base: number): boolean => id >= base && id < base + RANGE;
 
-/** `source` and `target` are null without userns-remap. In the order of the result, no file is shifted twice. */
+/**
+ * Lists the owner IDs to change when data moves between engines. `source` and `target` are null for an engine without
+ * userns-remap. Applied in the order of the result, the changes shift no file twice.
+ */
 export function planOwnerShifts(
   owners: Owners,
   source: OwnerBase | null,

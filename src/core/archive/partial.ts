@@ -5,8 +5,8 @@ import { listUncoveredMounts, SYSTEM_PATHS } from './coverage.ts';
 import type { Manifest } from './manifest.ts';
 
 /**
- * Before version 4, a manifest named such data only in these sentences, which are therefore part of the stored format.
- * They do not say whether a mount was writable, so a read-only host folder counts too.
+ * Before version 4, a manifest named the data that it leaves out only in these sentences, which are therefore part of
+ * the stored format. They do not say whether a mount was writable, so a read-only host folder counts too.
  */
 const LEGACY_OMISSIONS = [
   /^volume \S+ is external$/,
@@ -28,12 +28,15 @@ export function describeUncoveredData(manifest: Pick<Manifest, 'mounts' | 'notCa
   );
 }
 
-/** The tar of an empty volume has one entry, its root. */
+/** Whether the archive holds any table or file content. The tar of an empty volume has one entry, its root. */
 export const holdsData = ({ payloads, databases }: Pick<Manifest, 'payloads' | 'databases'>): boolean =>
   databases?.some(({ tables }) => tables.length > 0) ||
   payloads.some(({ contentBytes, entries }) => (contentBytes === undefined ? entries.count > 1 : contentBytes > 0));
 
-/** Mounts are named by their targets, because a host path may come from a private variable. */
+/**
+ * Lists the mounts that the archive lacks and says whether it is empty, or returns undefined if it has no such gap.
+ * Mounts are named by their path in the container, because a host path may come from a private variable.
+ */
 export function findBackupGaps(manifest: Manifest): Attempt['backupGaps'] {
   const list = (wanted: string): readonly string[] =>
     (manifest.mounts ?? []).flatMap(({ service, target, status }) =>
@@ -48,7 +51,9 @@ export function findBackupGaps(manifest: Manifest): Attempt['backupGaps'] {
   return gaps.isEmpty || gaps.uncovered.length + gaps.excluded.length > 0 ? gaps : undefined;
 }
 
-/** Spread this into a result. The field is absent for a complete archive. */
+/**
+ * Returns `{ partial: true }` for an archive that lacks data, and `{}` for a complete one, to be spread into a result.
+ */
 export const markPartial = (manifest: Pick<Manifest, 'mounts' | 'notCaptured'>): { readonly partial?: true } =>
   describeUncoveredData(manifest).length > 0 ? { partial: true } : {};
 

@@ -3,7 +3,9 @@ import { normalizeEntryName, type TarEntry } from './tar-listing.ts';
 
 /** Paths are relative to the root of the volume or folder, which is ''. */
 export interface PayloadPart {
-  /** The contents of these folders are left out, except for the paths below and the folders that lead to them. */
+  /**
+   * The contents of these folders are left out, except for `emptyFolders`, `kept` and the folders that lead to them.
+   */
   readonly without: readonly string[];
   /** These folders are restored without their contents. */
   readonly emptyFolders: readonly string[];

@@ -10,11 +10,14 @@ export interface ResticLocation {
   readonly snapshot: string;
   readonly tree: string;
   /**
-   * Names the repository inside the archive store, which has one for each node. Absent for a tar or dump in the
-   * single repository of `archives.restic`.
+   * The node whose restic repository holds the snapshot. The archive store has one repository for each node. Absent for
+   * a tar or dump in the single repository of `archives.restic`.
    */
   readonly node?: string;
-  /** The backup wrote to the node's repository in the folder of `archives.restic`. A store may have a copy. */
+  /**
+   * Set if the backup wrote to the node's repository in the folder of `archives.restic`, and not to the one inside the
+   * archive store. A store may have a copy of the snapshot.
+   */
   readonly external?: true;
 }
 
@@ -27,11 +30,17 @@ export interface PayloadRecord {
   readonly file?: string;
   /** Where an anonymous volume is mounted. */
   readonly anonymous?: { readonly service: string; readonly target: string };
-  /** No mount of the archived revision names the data: a failed deploy added it, or it is behind a committed link. */
+  /**
+   * Set if no mount of the archived revision names the data: a failed deploy added it, or it is behind a committed
+   * link.
+   */
   readonly undeclared?: true;
   /** The globs of the paths inside the data that the backup left out. */
   readonly exclude?: readonly string[];
-  /** The folders that are archived empty because a replay fills them, where '' is the root, and their expected size. */
+  /**
+   * The folders that are archived empty because replaying a database dump fills them, and their expected size. The path
+   * '' stands for the root.
+   */
   readonly rebuilt?: { readonly paths: readonly string[]; readonly sizeBytes: number };
   /** Set if writers kept running during the read: the stack's services, or other containers by their names. */
   readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
@@ -39,7 +48,10 @@ export interface PayloadRecord {
   readonly killed?: readonly string[];
   /** Under `quiesce: auto`, the writers kept running, and a second scan proved that nothing changed during the copy. */
   readonly heldStill?: true;
-  /** Under `quiesce: auto`, the writers were stopped because of such paths. Empty if the data could not be scanned. */
+  /**
+   * Set if `quiesce: auto` stopped the writers. It lists paths that kept changing, and is empty if the data could not
+   * be scanned.
+   */
   readonly keptChanging?: readonly string[];
   /**
    * The blob's format. `tar` and `raw` are uncompressed. `restic` is a snapshot of the files themselves, whose tree ID
@@ -59,7 +71,10 @@ export interface PayloadRecord {
   readonly entries: { readonly count: number; readonly digest: string };
   /** The owner and mode of the root directory, or null if the payload has no root entry. */
   readonly root: { readonly uid: number; readonly gid: number; readonly mode: string } | null;
-  /** The owners are the host's. Under userns-remap, this is the one that containers saw as root. */
+  /**
+   * Under userns-remap, the user and group ID on the host that containers saw as root. The archived files have the
+   * host's IDs as their owners.
+   */
   readonly ownerBase?: { readonly uid: number; readonly gid: number };
   /** The transport that read the data. */
   readonly way: 'host-path' | 'helper-container' | 'engine-api' | 'memory';

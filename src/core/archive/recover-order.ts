@@ -25,7 +25,7 @@ export interface RecoverNode {
   readonly archive: string;
   /** Maps each plug whose provider is also recovered to that provider's new name. Other plugs are unchanged. */
   readonly integrate: Readonly<Record<string, string>>;
-  /** The targets that must be recovered first, sorted and without duplicates. */
+  /** The new names of the stacks that must be recovered before this one, sorted and without duplicates. */
   readonly needs: readonly string[];
 }
 

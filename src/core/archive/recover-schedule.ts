@@ -12,7 +12,7 @@ export interface RecoverMember {
   /** The name in the archive. */
   readonly stack: string;
   readonly target: string;
-  /** The targets of its providers, which form no cycle. */
+  /** The stacks that provide this stack's plugs, by the names under which they are recovered. They form no cycle. */
   readonly needs: readonly string[];
   /** Stack names as in the archive. Those that are not being recovered are ignored. */
   readonly dependsOn: readonly string[];
@@ -21,7 +21,7 @@ export interface RecoverMember {
 
 export interface ScheduledTarget {
   readonly target: string;
-  /** The targets without which this one is not recovered. */
+  /** The stacks without which this one is not recovered, by the names under which they are recovered. */
   readonly needs: readonly string[];
 }
 

@@ -6,7 +6,7 @@ export const GRACE_PERIOD_MS = 7 * 86_400_000;
 /** How many runs of two schedules are compared. */
 const COMPARED_RUNS = 100;
 
-/** Retention only runs by itself if both are set. */
+/** A stack's backup schedule and `keep` policy. Old archives are removed automatically only if both are set. */
 export interface AutomaticRetention {
   readonly schedule: string;
   readonly keep: RetentionPolicy;

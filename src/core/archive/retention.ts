@@ -10,7 +10,10 @@ export interface RetentionPolicy {
 /** What `setup` writes for a new replica. It reaches further back than a main store, for losses that are noticed late. */
 export const REPLICA_KEEP = { last: 3, daily: 7, weekly: 4, monthly: 6 } as const;
 
-/** Settings that a commit has tightened. They go on protecting the archives that existed then. */
+/**
+ * A `keep` policy that a commit has replaced with a stricter one. Until `untilMs`, it goes on protecting the archives
+ * that existed at that time.
+ */
 export interface FormerRetention {
   readonly keep: RetentionPolicy | null;
   readonly endedAtMs: number;
@@ -28,7 +31,7 @@ export interface RetentionCandidate {
   readonly readAtMs?: number | null;
   /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
-  /** What happened to the stack's data after this archive, if later ones lack it. */
+  /** Set if the stack lost data after this archive, so that later archives lack it. The text says how it was lost. */
   readonly loss?: string | undefined;
   /** The databases for which this is the newest archive that is known to restore them. */
   readonly lastGoodOf?: readonly string[] | undefined;

@@ -7,5 +7,8 @@ export const SEALED_PREFIX = '.windlass-sealed/';
 /** The repository path that a restored stack has in place of an absolute host path. */
 export const archivedHostPath = (absolutePath: string): string => join('.windlass-host', join('/', absolutePath));
 
-/** Returns the host path that such a path stands for, wherever its copy lies, or null for any other path. */
+/**
+ * Reverses `archivedHostPath`: returns the original host path for a path below any `.windlass-host` folder, and null
+ * for any other path.
+ */
 export const findHostPathOf = (path: string): string | null => /(?:^|\/)\.windlass-host(\/.*)$/.exec(path)?.[1] ?? null;

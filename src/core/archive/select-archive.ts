@@ -17,7 +17,9 @@ export type SelectableArchive =
     }
   | { readonly kind: 'group' | 'damaged'; readonly id: string };
 
-/** Fewer digits would let a typing error select another archive. */
+/**
+ * Whether the name is at least 8 hex digits of an archive ID. With fewer, a typing error could select another archive.
+ */
 export const isArchiveIdPrefix = (name: string): boolean => /^[0-9a-f]{8,64}$/.test(name);
 
 const listStacks = (archives: readonly SelectableArchive[]): readonly string[] => [
@@ -48,7 +50,10 @@ export function selectArchive<Archive extends SelectableArchive>(
   return newest?.archive ?? null;
 }
 
-/** A name without a node is enough if only one node has a stack of that name, or the command is about one of them. */
+/**
+ * Returns the ID of the stack that `name` means. A name without `@NODE` is enough if only one node has a stack of that
+ * name, or if it is the name of `subject`, the stack that the command is about.
+ */
 function findOwner(stacks: readonly string[], name: string, subject: string | undefined): string {
   if (name.includes('@')) return formatStackId(getProjectName(name), getNodeName(name));
   if (subject !== undefined && getProjectName(subject) === name) return subject;

@@ -82,7 +82,10 @@ export class EntryValidator {
     return describeError(entry, this.#checkEntry(entry) ?? this.#checkPlace(entry));
   }
 
-  /** Leaves out the checks against earlier entries, which tar's own output passes, and so needs no memory. */
+  /**
+   * Like `add`, but does not check the entry against earlier ones, and so need not remember them. It suits a stream
+   * that tar itself wrote, which passes those checks anyway.
+   */
   addAlone(entry: ArchiveEntry): EntryError | null {
     return describeError(entry, this.#checkEntry(entry));
   }

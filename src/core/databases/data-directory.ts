@@ -1,4 +1,4 @@
-// Relates a server's data directory to mounts and to excluded paths.
+// Relates a database server's data directory to mounts and to the paths that backups exclude.
 import { posix } from 'node:path';
 import { isWithin } from '../paths.ts';
 import { matchGlob } from '../spec/glob.ts';

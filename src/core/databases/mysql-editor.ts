@@ -1,4 +1,4 @@
-// Adapts a dump of MariaDB or MySQL to its replay.
+// Adapts the statements of a MariaDB or MySQL dump while it is replayed into a server.
 import type { DeferredStatement, DumpEditor } from './recipe.ts';
 
 const NAME = '`(?:[^`]|``)+`';

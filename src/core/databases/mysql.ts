@@ -1,4 +1,4 @@
-// The recipes for the official images of MariaDB and MySQL.
+// The scripts (the "recipes") that inspect, dump and restore a server of the official MariaDB and MySQL images.
 import { MysqlEditor } from './mysql-editor.ts';
 import { MysqlScanner } from './mysql-scanner.ts';
 import type { Recipe } from './recipe.ts';

@@ -1,4 +1,5 @@
-// The recipe for PostgreSQL's official image, and for images that are built on it.
+// The scripts (the "recipe") that inspect, dump and restore a server of PostgreSQL's official image, or of an image
+// that is built on it.
 import { PostgresEditor } from './postgres-editor.ts';
 import { PostgresScanner } from './postgres-scanner.ts';
 import type { Recipe } from './recipe.ts';

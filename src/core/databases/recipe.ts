@@ -10,7 +10,10 @@ export interface Database {
 
 /** Receives every byte of a dump, in order. */
 export interface DumpListener {
-  /** The text holds one byte per character. A comment, a blank line and the words before rows also count as statements. */
+  /**
+   * Receives one statement, with one character for each byte. A comment, a blank line and the text that introduces
+   * rows, such as `INSERT INTO t VALUES`, also count as statements.
+   */
   onStatement(text: string): void;
   onRows?(bytes: Buffer): void;
   /**

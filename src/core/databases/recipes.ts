@@ -1,4 +1,4 @@
-// The recipe of each kind of database.
+// Maps each kind of database to its recipe: the scripts and parsers with which Windlass dumps and restores it.
 import { MARIADB, MYSQL } from './mysql.ts';
 import { POSTGRES } from './postgres.ts';
 import type { DatabaseKind, Recipe } from './recipe.ts';

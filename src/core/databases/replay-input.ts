@@ -1,10 +1,12 @@
-// Passes a dump through a recipe's editor, and remembers the line at which each statement arrives. A client names only
-// the line of an error.
+// Turns a dump into the input for a database client, with the edits that its kind of database needs. It remembers the
+// line at which each statement starts, because the client reports an error only by its line.
 import type { DumpEditor, DumpScanner, Recipe, SchemaDigester } from './recipe.ts';
 import { LINE_FEED } from './sql-scanner.ts';
 import { decodeTableName } from './tables.ts';
 
-/** Far more statements than can be on their way to the server at the moment when one fails. */
+/**
+ * How many recent statements are remembered. This is far more than can be on their way to the server when one fails.
+ */
 const REMEMBERED_STATEMENTS = 100_000;
 const MAX_DESCRIPTION = 300;
 
@@ -69,8 +71,8 @@ export class ReplayInput {
   }
 
   /**
-   * Puts the statement at which the client stopped before the client's messages. If the server has reported `failed`
-   * statements, those are why it stopped.
+   * Returns the database client's error messages, preceded by the statement at which the client stopped. If the server
+   * has reported `failed` statements, it returns only those, because they are why the client stopped.
    */
   explainFailure(messages: readonly string[], failed: readonly string[]): readonly string[] {
     if (failed.length > 0) return failed.map((failure) => `statement: ${failure}`);

@@ -6,7 +6,9 @@ import { decodeTableName } from './tables.ts';
 export const LINE_FEED = 0x0a;
 const MAX_STATEMENT_BYTES = 64 * 1024 * 1024;
 
-/** Its strings hold one byte per character, because the databases in a dump may have different encodings. */
+/**
+ * The scanner's strings have one character for each byte, because the databases in a dump may have different encodings.
+ */
 export abstract class SqlScanner implements DumpScanner {
   readonly #tables = new Map<string, number>();
   readonly #listener: DumpListener;

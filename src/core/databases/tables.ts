@@ -8,7 +8,10 @@ export interface TableRows {
 }
 
 export interface CatalogTable extends TableRows {
-  /** The table itself, the root of a partition, or null for an extension's table, which the extension fills. */
+  /**
+   * The table under which the rows are counted: the table itself, or for a partition its root table. Null for an
+   * extension's table, which the extension fills.
+   */
   readonly countedAs: string | null;
 }
 
@@ -37,7 +40,10 @@ export function sumRows(tables: readonly CatalogTable[]): readonly TableRows[] {
   return [...sums].map(([name, rows]) => ({ name, rows })).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** A table that was created or dropped during the dump may be absent, so only those in both catalogs can be `missing`. */
+/**
+ * Compares the tables in a dump with the server's tables `before` and `after` the dump. A table that was created or
+ * dropped during the dump may be absent, so only one that is in both lists can be `missing`.
+ */
 export function matchCatalog(
   dumped: ReadonlyMap<string, number>,
   before: readonly CatalogTable[],

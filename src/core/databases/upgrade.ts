@@ -29,7 +29,7 @@ export function readTagMajor(reference: string): number | null {
 
 export const dropDigest = (reference: string): string => reference.replace(/@.*$/, '');
 
-/** An image that came from no registry is named by its ID. */
+/** Formats an image as `REFERENCE@DIGEST`. An image that came from no registry has its ID in place of the digest. */
 export const formatExactImage = ({ reference, id, digest }: ImagePin): string =>
   `${dropDigest(reference)}@${digest && getRepository(digest) === getRepository(reference) ? digest.replace(/^.*@/, '') : id}`;
 
@@ -51,7 +51,10 @@ export function formatMount({ source, target }: ServiceMount, { projectDir, over
 
 const quote = (word: string): string => (/^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
 
-/** With a target, the command needs no Docker on the signer's machine. */
+/**
+ * Formats the command that requests the upgrade. With `target`, it spells out the service, image and mounts, so that
+ * the signer's machine needs no Docker.
+ */
 export function formatUpgradeCommand(stack: string, major: number, target?: UpgradeTarget): string {
   const flags = target
     ? ['--service', target.service, '--image', target.image, ...target.mounts.flatMap((mount) => ['--mount', mount])]

@@ -8,5 +8,8 @@ export const hasPreStopHooks = (service: DesiredService): boolean => hasField(se
 export const hasComposeHooks = (service: DesiredService): boolean =>
   hasField(service, /^(pre_start|post_start|pre_stop)\./);
 
-/** Such a service must not start unless its hooks have succeeded. Compose runs them only while no replica is running. */
+/**
+ * A service with `pre_start` hooks must not start unless they have succeeded. Compose runs them only while no replica
+ * is running.
+ */
 export const hasPreStartHooks = (service: DesiredService): boolean => hasField(service, /^pre_start\./);

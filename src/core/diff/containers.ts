@@ -42,7 +42,8 @@ export function isFinished(
   if (service.oneShot !== null) return service.oneShot;
   if (isSameDefinition(before, service) && context.applied?.roles[service.name] === 'completed') return true;
   if (container.stoppedByHand) return false;
-  // This may also be a server that a reboot stopped, which the health check reports. Starting it could repeat a job.
+  // With `restart: no`, a clean exit counts as completion, because starting the container could repeat a job. It may
+  // also be a server that a reboot stopped, which the health check reports.
   if (readSetting(service, 'restart') === 'no') return true;
   // Without other evidence, a clean exit counts as completion unless the service was running after the last deploy.
   return context.applied?.roles[service.name] !== 'running';

@@ -12,13 +12,14 @@ export interface DiffInput {
   readonly desired: Desired;
   readonly index: ObservedIndex;
   readonly applied: Applied | null;
-  /** What the containers that Windlass created really got. */
+  /** The config hashes and resource limits that containers really had when Windlass created them. */
   readonly created?: readonly CreatedRecord[] | undefined;
   /** By default, every service runs what its tag points to. */
   readonly images?: ImageSelection;
   readonly adopt: boolean;
   /**
-   * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.
+   * Whether a deploy of this desired state is running or has failed. Windlass then owns the containers, even though it
+   * has recorded no successful deploy.
    */
   readonly attempted: boolean;
   /** An unfinished deploy of another desired state has changed containers, and this diff undoes it. */
@@ -32,13 +33,15 @@ export interface DiffInput {
   /** Absolute paths of the mounted files that were edited after Windlass wrote them. */
   readonly edited: readonly string[];
   /**
-   * The content that containers last reloaded, even in an unfinished or failed deploy. Defaults to the applied state.
+   * The digests of the mounted files for which each service was last restarted or signalled, even in an unfinished or
+   * failed deploy. Defaults to those of the last successful deploy.
    */
   readonly reloaded?: Reloaded | undefined;
 }
 
 /**
- * By service, the mounts whose change restarts or signals it. Labels are immutable, so they cannot track this content.
+ * By service, the digests of the mounts whose change restarts or signals the service. A container's labels cannot
+ * change, so they cannot track this content.
  */
 export type Reloaded = Readonly<Record<string, readonly Pick<MountedContent, 'target' | 'digest'>[]>>;
 

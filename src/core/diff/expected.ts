@@ -19,8 +19,8 @@ const findRecord = (
 export function matchesDefinition(records: Records, service: DesiredService, container: ObservedContainer): boolean {
   if (findRecord(records, service, container)) return true;
   if (service.parents.length > 0) {
-    // Compose's hash includes the parents' container IDs, so use our definition label. The parents are checked
-    // separately.
+    // This service shares namespaces or volumes with other services, its parents. Compose's hash includes their
+    // container IDs, so Windlass's own definition label is compared instead. The parents are checked separately.
     const label = container.labels[LABELS.definition];
     return service.definition === null || label === service.definition || label === getServiceDigest(service);
   }

@@ -14,7 +14,8 @@ export function findImageChange(
   container: ObservedContainer,
 ): { cause: Cause; detail: string } | null {
   const pin = images?.pins[service.name];
-  // The definition of a service that runs another's build does not change with it, and the tag moves only later.
+  // A service may run an image that another service builds. When the build's inputs change, its own definition stays
+  // the same, and the tag moves only once the image is built. So the build label of the running image is compared.
   const build = pin || service.build ? null : findBuilder(desired, service.image)?.build;
   const running = build && findObservedImage(index, container.imageId);
   if (running && running.labels[LABELS.build] !== build.digest)

@@ -13,7 +13,10 @@ const usesStorage = (service: DesiredService, { kind, name, source }: Mount): bo
     ? service.volumes.includes(name)
     : kind === 'bind' && mayMountPath(service, (own) => isWithin(own, source) || isWithin(source, own));
 
-/** These must stop before `service` starts: their service was renamed or removed, or has handed its data over. */
+/**
+ * Lists the running containers that must stop before `service` starts, because they write to its data. Their service
+ * was renamed or removed, or no longer mounts that data.
+ */
 export function listLeavingWriters(
   desired: Desired,
   containers: readonly ObservedContainer[],

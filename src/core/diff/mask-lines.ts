@@ -2,7 +2,7 @@
 import { SECRET_ASSIGNMENT } from '../render/secrets/secret-names.ts';
 import { HIDDEN } from '../render/secrets/secret-values.ts';
 
-/** Bounds the work of the patterns. Output is cut much earlier. */
+/** Only this much of a line is scanned, which bounds the work of the patterns. A printed line is cut much earlier. */
 const MAX_SCANNED_LENGTH = 1_000;
 
 const SECRET_FILE =

@@ -4,7 +4,10 @@ import type { ObservedContainer } from '../state/observed.ts';
 import type { ServiceContext } from './context.ts';
 import type { ObservedIndex } from './observed-index.ts';
 
-/** Whether the container still refers to a removed container of its parent service. The engine does not report this. */
+/**
+ * Whether the container still refers to a removed container of `parent`, a service whose namespaces or volumes it
+ * shares. The engine does not report this.
+ */
 export function hasLostParent({ kept }: ServiceContext, { detail }: ObservedContainer, parent: string): boolean {
   const existing = kept.get(parent) ?? [];
   if (!detail || existing.length === 0) return false;
@@ -28,7 +31,10 @@ export function isExternalReplaced(index: ObservedIndex, { detail }: ObservedCon
   return existing?.state === 'running' && detail !== null && !detail.shares.some(({ id }) => id === existing.id);
 }
 
-/** Finds the parent whose restart invalidates a namespace of this container. A restarted parent gets new namespaces. */
+/**
+ * Finds the service or external container whose namespace this container has lost, or will lose in this deploy. A
+ * container that restarts gets new namespaces, and those that had joined it stay in the old ones.
+ */
 export function findLostNamespace(
   { index, kept, started }: ServiceContext,
   service: DesiredService,

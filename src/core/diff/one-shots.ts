@@ -1,5 +1,5 @@
-// Decides whether a one-shot service has done its work. The applied record is the evidence, because the exited
-// container is disposable: `docker system prune` removes it.
+// Decides whether a one-shot service has done its work. The record of the last deploy is the evidence, because the
+// exited container is disposable: `docker system prune` removes it.
 
 import { isSameDefinition } from '../render/desired-digest.ts';
 import { type Applied, type Attempt, hasSameTarget, type Role } from '../state/applied.ts';
@@ -14,7 +14,10 @@ interface States {
   readonly failedOneShots?: readonly string[] | undefined;
 }
 
-/** Returns the service's role at the end of the last deploy, or undefined if its definition has changed since. */
+/**
+ * Returns whether the service was running or had completed (its role) at the end of the last deploy. Returns undefined
+ * if its definition has changed since.
+ */
 export function findAppliedRole({ applied }: States, service: DesiredService): Role | undefined {
   return applied && isUnchanged(applied.desired, service) ? applied.roles[service.name] : undefined;
 }
@@ -78,7 +81,8 @@ export function staysCompleted(
 ): boolean {
   if (!hasCompleted(context, service, containers)) return false;
   if (containers.length < service.replicas && hasLostData(context)) return false;
-  // The one-shot of the abandoned revision may have run last, and its results must be replaced.
+  // While an unfinished deploy is undone, its version of the one-shot may have run last. The one-shot must then run
+  // again to replace those results.
   if (context.isReverting && containers.length > 0 && !isExcused(context, service, containers)) return false;
   if (containers.length === 0 && context.images?.updates[service.name]) return false;
   return containers.every((container) => findImageChange(context, service, container) === null);

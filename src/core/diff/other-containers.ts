@@ -4,7 +4,10 @@ import { mayRemoveNetwork } from './networks.ts';
 import type { ObservedIndex } from './observed-index.ts';
 import { listJoinedContainers } from './shared-mounts.ts';
 
-/** The tasks of a Swarm stack belong to no project. */
+/**
+ * Whether the stack's diff needs containers outside its project. That is so if a service shares the namespaces or
+ * volumes of an external container, and for every Swarm stack, whose tasks belong to no Compose project.
+ */
 export const joinsOtherContainers = ({ swarm, services }: Desired): boolean =>
   Boolean(swarm) || services.some((service) => listJoinedContainers(service).length > 0);
 

@@ -10,8 +10,10 @@ export const isBroken = ({ state, health }: ObservedContainer): boolean =>
   state !== 'created' && (state !== 'running' || health === 'unhealthy');
 
 /**
- * The old containers remain the replicas, so the diff still recreates them. Their successors are in no list: the update
- * checks and keeps them when it resumes. `ordered` is sorted by number. Returns null if no such update can be under way.
+ * Sorts a service's containers into replicas to keep and containers to remove. The old containers count as the
+ * replicas, so the diff still recreates them. Their new successors are in no list, because the update checks and keeps
+ * them when it resumes. `ordered` is sorted by container number. Returns null if no start-first update can be under
+ * way.
  */
 export function chooseAmongOverlapping(
   context: ServiceContext,

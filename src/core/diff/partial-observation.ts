@@ -5,7 +5,10 @@ import type { Placement } from '../state/placement.ts';
 import type { ObservedSwarm } from '../swarm/objects.ts';
 import { indexObserved, type ObservedIndex } from './observed-index.ts';
 
-/** Returns why a stack with these placements, declared and deployed, cannot be judged by the observation. */
+/**
+ * Returns the error that keeps the observation from showing a stack, or null. `placements` say whether the stack runs
+ * on Compose or on Swarm, as git declares it and as it is deployed.
+ */
 export function findObservationFault(
   { engineFault, swarmFault }: Pick<Observed, 'engineFault' | 'swarmFault'>,
   ...placements: readonly (Placement | null | undefined)[]
@@ -17,7 +20,10 @@ export function findObservationFault(
   return null;
 }
 
-/** Every list of the engine throws `engineFault` when it is read, so that no caller can take it for an empty one. */
+/**
+ * Indexes an observation in which only the Swarm could be read. Reading the engine's containers, networks, volumes or
+ * images throws `engineFault`, so that no caller can take them for empty lists.
+ */
 export function indexSwarmOnly(swarm: ObservedSwarm, engineFault: Fault, atMs: number): ObservedIndex {
   const guard = <T extends object>(known: Partial<T>, unknown: readonly (keyof T)[]): T => {
     const get = (): never => {

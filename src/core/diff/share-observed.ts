@@ -25,7 +25,7 @@ function share<T>(before: readonly T[], current: readonly T[], getKey: (item: T)
   });
 }
 
-/** The result equals `current`. */
+/** Returns a value that equals `current`, but reuses the objects of `before` that have not changed. */
 export const shareUnchanged = (before: Observed, current: Observed): Observed => ({
   ...current,
   containers: share(before.containers, current.containers, ({ id }) => id),

@@ -20,15 +20,16 @@ export const listJoinedContainers = (service: DesiredService): readonly string[]
 ];
 
 /**
- * Finds the provider that was recreated with a mount that the container lacks. Anonymous volumes are ignored, because
- * the container may hold the last reference to the data in the old one.
+ * Finds an external container in `volumes_from` that was recreated with a mount that `container` lacks. Anonymous
+ * volumes are ignored, because `container` may hold the last reference to the data in the old volume.
  */
 export function findChangedMountProvider(
   index: ObservedIndex,
   service: DesiredService,
   container: ObservedContainer,
 ): string | undefined {
-  // The service's own mounts win over shared ones, and a later provider over an earlier one.
+  // At the same target, the service's own mount wins over a shared one, and a later entry of `volumes_from` over an
+  // earlier one.
   const taken = new Set(listServiceMounts(service).map(({ target }) => target));
   return listMountProviders(service).findLast((name) => {
     const provider = findExternalContainer(index, name);

@@ -17,7 +17,7 @@ export interface UpdateConfig {
   readonly monitorMs: number | null;
 }
 
-/** What the engine shows about a service. Validation has none of it. */
+/** What the engine shows about a service. Both fields are empty when a stack is only validated. */
 interface Observation {
   readonly containers: readonly ObservedContainer[];
   readonly recreatedNetworks: ReadonlySet<string>;

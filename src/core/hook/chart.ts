@@ -28,7 +28,10 @@ export interface Statechart {
   readonly id: string;
   readonly description: string;
   readonly initial: string;
-  /** `ending` is set on entering `restoring`. `stop` asks the sequence to end after its current action. */
+  /**
+   * `ending` says how the actions ended. It is set on entering the state `restoring`, which scales services back to
+   * their original replica counts. `stop` asks the sequence to end after its current action.
+   */
   readonly context: { readonly ending: Ending; readonly stop: '' | 'cancelled' | 'superseded' };
   readonly on: Readonly<Record<string, readonly ChartTransition[]>>;
   readonly states: Readonly<Record<string, ChartState>>;

@@ -1,4 +1,5 @@
-// Compiles hook actions into a statechart with one state per action, in which every exit goes through `restoring`.
+// Compiles hook actions into a statechart with one state per action. Every exit goes through the state `restoring`,
+// which scales services back to their original replica counts.
 import {
   type ChartNames,
   type ChartState,

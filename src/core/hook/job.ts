@@ -17,7 +17,10 @@ interface JobCommon {
   /** Applies when the action sets no timeout. If both are unset, the default applies. */
   readonly timeoutMs: number | null;
   readonly retries: number | null;
-  /** Absent by default, because the digests of a phase and of `once` cover the job. */
+  /**
+   * False if the services that the job depends on must not be started for it. By default the field is absent, because
+   * the job is hashed into the digests of its phase and of `once` actions.
+   */
   readonly startsDependencies?: false;
   /** The declared values. A value that consists of a runtime ref is resolved when the job runs. */
   readonly environment: Readonly<Record<string, string>>;

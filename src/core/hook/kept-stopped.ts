@@ -17,7 +17,8 @@ export function listKeptStopped(state: HookState): Readonly<Record<string, numbe
 
 function leadsToDeploy({ ending, actions, records }: HookState): boolean {
   if (ending !== 'superseded') return ending !== 'failed' && ending !== 'cancelled';
-  // A commit that arrives during the migration does not undo it.
+  // A newer commit has superseded the hook. That does not undo a migration, so the services stay down if the last `job`
+  // or `exec` action has succeeded.
   const last = flattenActions(actions).findLast(({ kind }) => kind === 'job' || kind === 'exec');
   return records.some(({ id, result }) => id === last?.id && result === 'done');
 }

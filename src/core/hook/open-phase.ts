@@ -4,7 +4,10 @@ import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
 import { flattenActions, type HookAction } from './action.ts';
 import type { HookState } from './run-state.ts';
 
-/** A post phase whose operation has begun. It is stored until the phase has succeeded or its `always` actions have run. */
+/**
+ * The record of a post hook, such as `post_backup`, that is due because its operation has begun. It is stored until the
+ * hook has succeeded or its `always` actions have run.
+ */
 export interface OpenPhase {
   readonly stack: string;
   readonly operation: (typeof ALWAYS_OPERATIONS)[number];

@@ -1,25 +1,32 @@
-// Tracks what an unfinished operation has begun, so that whichever deploy ends it runs its post phases.
+// Tracks which post hooks an unfinished deploy still owes, because it has run pre hooks or changed containers.
+// Whichever deploy ends it then runs those post hooks.
 import type { Attempt } from '../state/applied.ts';
 import type { HookPhase } from './phase.ts';
 import { listOwnPhases } from './select-phases.ts';
 
-/** A heal changes no version, and a restore that fails is undone by its own journal. */
+/**
+ * Returns the attempt's operation if it counts as a change of version. A heal changes no version, and a restore that
+ * fails is undone by its own journal.
+ */
 const getVersionChange = ({ operation }: Attempt): Attempt['changedBy'] =>
   operation === 'heal' || operation === 'restore' ? undefined : operation;
 
-/** Store the result before the attempt runs a pre hook. */
+/** Adds the post phases of the attempt's operation to those that it owes. Store the result before a pre hook runs. */
 export function withOwedPhases(attempt: Attempt): Attempt {
   const own = listOwnPhases(getVersionChange(attempt) ?? 'heal').after;
   return { ...attempt, owedPhases: [...new Set([...(attempt.owedPhases ?? []), ...own])] };
 }
 
-/** Store the result before the attempt changes containers. */
+/**
+ * Marks the deploy attempt as having changed containers and owing its post phases. Store the result before any
+ * container is changed.
+ */
 export function withChangedContainers(attempt: Attempt): Attempt {
   const changedBy = getVersionChange(attempt);
   return { ...withOwedPhases(attempt), touched: true, ...(changedBy ? { changedBy } : {}) };
 }
 
-/** An older record does not store what it owes, but its progress tells. */
+/** Fills in `owedPhases` for a record from an older version, by how far the attempt had got. */
 function upgradeAttempt(attempt: Attempt): Attempt {
   if (attempt.owedPhases) return attempt;
   if (attempt.touched) return withChangedContainers(attempt);

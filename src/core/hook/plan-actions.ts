@@ -21,7 +21,8 @@ export function planActions(input: ActionLists): readonly HookAction[] {
 }
 
 function numberActions(input: ActionLists, declared: readonly Declared[], prefix: string): readonly HookAction[] {
-  // `rehearse` keeps its number, but it is a step of the deploy, which runs it before the files are written.
+  // A `rehearse` action uses up its number, but is left out of the sequence. The deploy runs it as a step of its own,
+  // before the stack's files are written.
   return sortByWeight(declared).flatMap((action, index) =>
     'rehearse' in action ? [] : buildAction(input, action, `${prefix}${index + 1}`),
   );

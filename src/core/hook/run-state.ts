@@ -49,11 +49,14 @@ export interface ActionRecord {
 export interface CapturedReplicas {
   /** The replica count before the run first scaled the service. */
   readonly count: number;
-  /** The container numbers that existed before the run scaled up. The restore removes all other stopped containers. */
+  /** The container numbers that existed before the run scaled up. Scaling back removes all other stopped containers. */
   readonly kept?: readonly number[];
   /** The replica count that the sequence set most recently. */
   readonly aim: number;
-  /** The inclusive range of counts that the run's last scale call can explain. The bounds differ during that call. */
+  /**
+   * The lowest and highest replica count that the hook's own last scaling can explain. Any other count was set
+   * externally. The two differ while that scaling is under way.
+   */
   readonly ours: readonly [number, number];
   /** True if the service was scaled externally, in which case the run does not restore its count. */
   readonly isReleased: boolean;
@@ -111,7 +114,7 @@ export interface HookState {
   readonly stop: '' | 'cancelled' | 'superseded';
   /** The explanation of `stop` that is shown to the operator. */
   readonly stopWhy?: string;
-  /** How the sequence ended. Once this is set, only the replica restore remains. */
+  /** How the sequence ended. Once this is set, all that remains is to scale services back to their original counts. */
   readonly ending: Ending | null;
   readonly captured: Readonly<Record<string, CapturedReplicas>>;
   /** Present in the pre phase of a deploy. */

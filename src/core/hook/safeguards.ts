@@ -6,15 +6,15 @@ import type { LoadedStack } from '../spec/loaded.ts';
 export interface Safeguards {
   /** Null if the update is not rehearsed. */
   readonly rehearsal: { readonly timeoutMs: number | null; readonly onFailure: 'abort' | 'continue' } | null;
-  /** False too if a `backup` action takes the backup. */
+  /** Whether a backup is added before the update. False if a `backup` action of the hook takes one anyway. */
   readonly takesBackup: boolean;
-  /** Set if only a failed rehearsal holds the update. */
+  /** Set if the update may go on after an inconclusive rehearsal, so that only a failed one stops it. */
   readonly acceptsInconclusive?: true;
 }
 
 export const NO_SAFEGUARDS: Safeguards = { rehearsal: null, takesBackup: false };
 
-/** Returns undefined if the stack has none. */
+/** Returns undefined if the stack's updates need neither a rehearsal nor an added backup. */
 export function findSafeguards(stack: LoadedStack, hasBackups: () => boolean): Safeguards | undefined {
   const { hooks, safeUpdates, acceptsInconclusive } = stack;
   const actions = (hooks['pre_update'] ?? []) as readonly Action[];

@@ -28,7 +28,7 @@ export function classifyDeploy({
   startedAs,
   unfinished,
 }: DeployFacts): DeployOperation | 'heal' {
-  // A revert in git may have got stuck on its way to the same version. The rollback then replaces that update.
+  // An update to the same version, such as a revert in git, may have got stuck. The rollback then replaces that update.
   if (isRollback && startedAs === 'update') return 'rollback';
   // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
   // unchanged.
@@ -70,8 +70,9 @@ export function selectDeployPhases(facts: DeployFacts): DuePhases {
 }
 
 /**
- * `post_rollback` takes the place of the post phases of the operation that it undoes. Without it they remain owed, but
- * one of them may be what caused a rollback, so only those run that end what a pre phase began.
+ * Selects which of the post phases that unfinished operations owe are run. In a rollback, `post_rollback` takes their
+ * place. If the stack has no such hook they remain owed, but one of them may have caused the rollback. A requested or
+ * automatic rollback therefore runs only those whose pre phase is declared, to end what that phase began.
  */
 function selectOwedPhases(
   operation: DeployOperation | 'heal',

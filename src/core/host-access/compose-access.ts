@@ -123,7 +123,10 @@ const SERVICE_RULES: Rules = {
     )(asFields(logging).driver, ...rest),
 };
 
-/** Even a folder of the stack counts, because a container's mounts do not show what such a volume leads to. */
+/**
+ * Checks a volume's `driver_opts`. A bind counts as host access even if it names a folder of the stack, because a
+ * container's mounts do not show which path such a volume leads to.
+ */
 function checkVolumeOptions(options: unknown): readonly Reach[] {
   const { type, o: flags = '', device } = asFields(options);
   const isPlain = /^r?bind(?:,r[ow])?$/.test(String(flags));

@@ -25,7 +25,9 @@ export interface Boundary {
   readonly project: string;
   /** The absolute paths of the stack's folders, as the model spells them. */
   readonly folders: readonly string[];
-  /** The stack's volumes with other names, which a restore gives to anonymous ones. */
+  /**
+   * The stack's volumes whose names do not start with the project's. A restore gives such names to anonymous volumes.
+   */
   readonly volumes?: readonly string[];
 }
 

@@ -4,15 +4,18 @@ import { getNodeName, getProjectName } from '../state/stack-id.ts';
 import { type Grant, parseGrants, type WrittenGrants } from './grants.ts';
 
 export interface HostAccessPolicy {
-  /** Names, which apply on every node, and NAME@NODE. */
+  /** The stacks that may reach the host without limits. `NAME` applies on every node, and `NAME@NODE` on one. */
   readonly allow: readonly string[];
-  /** By stack, named as in `allow`. */
+  /** The parts of the host that other stacks may use. The keys name stacks in the same way as `allow`. */
   readonly grants?: Readonly<Record<string, WrittenGrants>> | undefined;
   /** windlass.yaml, and the absolute paths of the keys, credentials and stores that it names. */
   readonly controllerPaths: readonly string[];
   /** The configured helper images, which run with the host's files mounted. */
   readonly helperImages: readonly string[];
-  /** Only in a preview: whether a text has a placeholder, so that only the deploy can judge it. */
+  /**
+   * Set only in the preview of a pull request, which has placeholders for private values. It tells whether a text
+   * contains one, in which case only the real deploy can judge that text.
+   */
   readonly isUnknown?: (text: string) => boolean;
 }
 

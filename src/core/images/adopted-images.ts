@@ -1,5 +1,5 @@
-// Pins the pulled images that a takeover finds running, because their tags may have moved to a version that would
-// migrate the data.
+// Keeps a service on the pulled image that a takeover finds it running, because the tag may have moved to a version
+// that would migrate the data.
 import { listProjectContainers } from '../diff/containers.ts';
 import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
 import type { Applied } from '../state/applied.ts';

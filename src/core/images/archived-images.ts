@@ -11,10 +11,16 @@ export interface ArchivedImages extends Pick<Manifest, 'images' | 'version'> {
   readonly hasOtherVars: boolean;
 }
 
-/** Earlier archives were written when a restore followed the tag, so their owners had no reason to keep the image. */
+/**
+ * From this manifest version on, a restore insists on the archived image even if it is gone and cannot be pulled. Older
+ * archives date from when a restore followed the tag, so their owners had no reason to keep the image.
+ */
 const FIRST_STRICT_VERSION = 4;
 
-/** Returns undefined if the service follows its tag. The pinned image need not be on the engine. */
+/**
+ * Returns the exact archived image that the restored service must run, which need not be on the engine. Returns
+ * undefined if the service runs whatever its tag points to.
+ */
 export function pinArchivedImage(
   archived: ArchivedImages,
   desired: Desired,

@@ -1,4 +1,5 @@
 // Creates image pins from the observed and applied state, and finds the name by which the engine knows a pinned image.
+// A pin identifies the exact image that a service runs, whatever its tag points to now.
 import { listProjectContainers } from '../diff/containers.ts';
 import { findObservedImage, normalizeImageTag, type ObservedIndex } from '../diff/observed-index.ts';
 import type { Applied } from '../state/applied.ts';
@@ -31,7 +32,8 @@ export function createPin(desired: Desired, service: DesiredService, id: string,
 /** Returns the images of the last successful deploy. */
 export function readAppliedImages(applied: Applied, index: ObservedIndex): ImagePins {
   if (applied.images) return applied.images;
-  // An older record holds what the tags pointed to, so a container of that deploy is the better evidence.
+  // A record from an older version holds only what the tags pointed to. The image of a container from that deploy is
+  // the better evidence.
   const containers = listProjectContainers(index, applied.project);
   const pins: Record<string, ImagePin> = {};
   for (const service of applied.desired.services) {

@@ -20,9 +20,9 @@ const getsNewContainer = ({ changes }: StackDiff, name: string): boolean =>
   changes.some(({ service, repair }) => service === name && (repair === 'create' || repair === 'recreate'));
 
 /**
- * The containerd store deletes an image when a build takes its tag, even while containers run it. A service that needs
- * a new container must then be built again. A pull does the same, which the review of a takeover reports as a loss.
- * Returns null if there is no such service.
+ * Stops requiring the exact image for each service that needs a new container but whose image is gone. The containerd
+ * store deletes an image when a build takes its tag, even while containers run it, so it must be built again. A pull
+ * does the same, which the review of a takeover reports as a loss. Returns null if there is no such service.
  */
 export function unpinLostBuilds(
   images: ImageSelection,

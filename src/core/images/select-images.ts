@@ -29,7 +29,9 @@ export interface ImageOptions {
 
 export interface ImageInput extends ImageOptions, TakeoverInput {
   readonly attempt: Attempt | null;
-  /** By service. Empty unless the stack opted in. */
+  /**
+   * By service, the newer image that a registry check has found. Empty unless the stack has opted in to image updates.
+   */
   readonly registry: Readonly<Record<string, RegistryUpdate>>;
   /** The IDs of the images that were rolled back. */
   readonly rejected: readonly string[];
@@ -71,7 +73,10 @@ const isObtainable = ({ index, desired }: ImageInput, pin: ImagePin): boolean =>
   findPinnedImage(index, pin) !== undefined ||
   listProjectContainers(index, desired.project).some((container) => container.imageId === pin.id);
 
-/** Returns undefined if the service follows its tag. */
+/**
+ * Chooses the image for a service that runs `current`: the same one, or an update. Returns undefined if the service is
+ * to run whatever its tag points to.
+ */
 function selectSuccessor(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
   const { updates, attempt, rejected } = input;
   if (!updates || input.rollback) return current;
@@ -82,7 +87,8 @@ function selectSuccessor(input: ImageInput, service: DesiredService, current: Im
       : undefined;
   const moved = findMovedTag(input, service, current);
   if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
-    // The hooks of the unfinished update may have migrated data, so only a later finding or a rollback replaces it.
+    // The hooks of the unfinished update may have migrated data for its image. That image therefore stays the target,
+    // unless it was rolled back or a later registry check has found another.
     const begun = keepIfApplicable(input, service, attempt.imageUpdates?.[service.name]);
     const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
     if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;

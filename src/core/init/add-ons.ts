@@ -60,7 +60,7 @@ export class AddOns {
     for (const file of paths) if (!isExample(file) && !isRetired(file)) this.#readIncludes(file, paths);
   }
 
-  /** Null for a project that stands alone. */
+  /** Returns why the project's file is only a part of another project, or null if the project stands alone. */
   classify(project: Project): SkippedFile | null {
     const [file = ''] = project.files;
     const listed = this.#listed.get(file);
@@ -125,14 +125,18 @@ export class AddOns {
       .flatMap((name) => (defined.has(name) ? [] : (this.#definitions.get(name) ?? [])));
     const isAbove = (file: string): boolean => isWithin(project.folder, dirname(file));
     const isDefault = (file: string): boolean => DEFAULT_FILES.includes(basename(file));
-    // A default file with a mistake stays a project, for `validate` to report, unless it lies inside another project.
+    // A file with a default name, such as compose.yaml, stays a project despite the missing definition, so that
+    // `validate` reports the mistake. The exception is a file that lies inside the project that has the definition.
     return (
       providers.find((file) => isAbove(file) && isDefault(file)) ??
       providers.find((file) => isAbove(file) || project.origin === 'file')
     );
   }
 
-  /** Finds the project above a file whose relative paths lead to tracked files only if they start there. */
+  /**
+   * Finds a project in a parent folder of `file`, such that the file's relative paths lead to tracked files from that
+   * folder but not from its own. The file is then meant as a part of that project.
+   */
   #findPathBase(file: string): string | undefined {
     const compose = this.#compose;
     const folder = dirname(file);

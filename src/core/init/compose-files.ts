@@ -62,7 +62,9 @@ export class ComposeFiles {
     return this.checkout.submodules.find((root) => isWithin(path, root));
   }
 
-  /** Empty for a file that cannot be read; `isComplete` is then false, and discovery lists the file. */
+  /**
+   * Returns '' for a file that cannot be read. Such a file does not count as complete, and `init` lists it as left out.
+   */
   readText(path: string): string {
     const text = this.checkout.read(path);
     return typeof text === 'string' ? text : '';

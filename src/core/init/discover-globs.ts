@@ -8,7 +8,10 @@ import { Fleet } from '../spec/kinds/fleet.ts';
 const MAX_ENTRIES = Number(asMap(Fleet.properties.discover).maxItems);
 const VALID_GLOB = new RegExp(String(asMap(Glob).pattern));
 
-/** The glob for `folder` with its last `wildcards` names replaced by `*`. Globs have no escapes, so `?` stands in. */
+/**
+ * Builds the glob for `folder`, with its last `wildcards` names replaced by `*`. Globs have no escapes, so a special
+ * character in a name becomes `?`.
+ */
 function buildGlob(folder: string, wildcards: number): string {
   if (folder === '') return '.';
   const names = folder.split('/').map((name, index, all) => {

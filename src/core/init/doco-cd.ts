@@ -121,7 +121,10 @@ export function importDocoCd(
 
 type Destination = Pick<Project, 'folder' | 'node' | 'context' | 'suspended'>;
 
-/** A target usually stands for the doco-cd instance of one host. A Docker context leads from there to another. */
+/**
+ * Chooses the node of a deployment. A target, the NAME in `.doco-cd.NAME.yaml`, usually stands for the doco-cd instance
+ * of one host. A Docker `context` makes that instance deploy to another host, so it takes precedence.
+ */
 function chooseNode({ context }: Config, target: string, usesNodes: boolean): Omit<Destination, 'folder'> {
   if (!isString(context) || context === 'default') return target === '' ? {} : { node: target };
   const node = toNodeName(context);

@@ -33,9 +33,12 @@ export interface EngineProject {
   readonly name: string;
   readonly runtime: 'compose' | 'swarm';
   readonly isRunning: boolean;
-  /** The newest first. Stopped ones count only if none runs, because they may be left from an earlier command. */
+  /**
+   * The project's services, the newest first. Stopped ones count only if none runs, because they may be left from an
+   * earlier command.
+   */
   readonly services: readonly EngineService[];
-  /** Includes the stopped services. */
+  /** The names of all services that exist on the engine, including the stopped ones. */
   readonly createdServices: ReadonlySet<string>;
 }
 
@@ -67,7 +70,10 @@ export function listEngineProjects({ node, workloads }: EngineSurvey): readonly 
   });
 }
 
-/** A container inherits the project label from an image that Compose built, but none of the others. */
+/**
+ * Whether a container is a one-off run, or was not created by Compose. A container inherits the project label from an
+ * image that Compose built, but not the labels for the config hash and the working directory.
+ */
 const isForeign = ({ kind, labels }: Workload): boolean =>
   kind === 'container' &&
   (labels['com.docker.compose.oneoff']?.toLowerCase() === 'true' ||

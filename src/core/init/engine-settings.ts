@@ -24,7 +24,10 @@ export function listTrackedEndings(compose: ComposeFiles, path: string): readonl
   return names.map((_, index) => names.slice(index).join('/')).filter((ending) => compose.paths.has(ending));
 }
 
-/** Finds the project's first file in the repository. Whether it is the same file, and not only named alike, is still open. */
+/**
+ * Finds a running project's first Compose file in the repository, by the end of its path. The caller must still check
+ * that it is the same file, and not only named alike.
+ */
 export function locateProject(compose: ComposeFiles, { services }: EngineProject): LocatedProject | null {
   const [newest] = services;
   const [main] = newest?.files ?? [];
@@ -97,8 +100,8 @@ export function compareServices(
 }
 
 /**
- * No label names the profiles. This adds, for each service that needs one, the profile that starts the fewest other
- * services, and returns those services as `unexpected`.
+ * Infers the enabled profiles, which no container label names. For each service on the engine that needs a profile, it
+ * adds the one that would start the fewest other services. Those other services are returned as `unexpected`.
  */
 export function inferProfiles(
   compose: ComposeFiles,

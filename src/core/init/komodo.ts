@@ -27,7 +27,7 @@ const FIELD_HELP = new Map([
   ['registry_provider', 'run `docker login` as the user that Windlass runs as'],
   ['build_extra_args', 'move build options into the Compose file'],
 ]);
-/** `-p` and `-f` overrule these. */
+/** Compose's flags `-p` and `-f` overrule these variables, so they are not imported. */
 const OVERRULED_VARIABLES = ['COMPOSE_PROJECT_NAME', 'COMPOSE_FILE'];
 const KOMODO_VARIABLE = /\[\[([^[\]]+)\]\]/g;
 /** Stands for a value that git does not have. It counts as unset, but is not empty, so no default replaces it. */
@@ -36,11 +36,13 @@ const UNKNOWN = '\ufdd0UNKNOWN\ufdd1?';
 interface Entry {
   readonly resource: Resource;
   readonly name: string;
-  /** With the repository and branch of a `linked_repo`. */
+  /**
+   * The stack's settings in Komodo. If it has a `linked_repo`, they include that repository's name, branch and commit.
+   */
   readonly config: UnknownMap;
   /** Null if the folder is not in this repository. */
   readonly runDirectory: string | null;
-  /** Empty unless git tracks all of them. */
+  /** The stack's Compose files. Empty unless git tracks all of them. */
   readonly files: readonly string[];
 }
 
@@ -51,7 +53,10 @@ function isSet(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== false && readList(value).length > 0;
 }
 
-/** Servers become nodes, except that a single one is this host unless `nodes` has it. `nodes` is null for a single host. */
+/**
+ * Komodo's servers become nodes. If there is only one server, it counts as this host, unless `nodes` (those of
+ * windlass.yaml) has its name. `nodes` is null if every project is for this host.
+ */
 export function importKomodo(compose: ComposeFiles, nodes: readonly string[] | null): ImportedProjects {
   return new KomodoImporter(compose).run(nodes);
 }
@@ -148,14 +153,17 @@ class KomodoImporter {
     return posix.basename(folder) === this.#compose.checkout.folderName ? '' : null;
   }
 
-  /** The name under which the files know this repository. It differs from `origin` in a fork or a mirror. */
+  /**
+   * Returns the name by which Komodo's files refer to this repository. It differs from `origin` in a fork or a mirror.
+   */
   #chooseRepository(entries: readonly Entry[]): string {
     const origin = this.#compose.checkout.originUrl ?? '';
     const named = entries.filter(({ config, files }) => config.repo && files.length > 0);
     const listNames = (list: readonly Entry[]): string[] =>
       list.map(({ config }) => getUrlTail(readText(config.repo), 2));
     if (listNames(named).includes(getUrlTail(origin, 2))) return getUrlTail(origin, 2);
-    // Most repositories have a file in their root, so that proves nothing against a remote of another name.
+    // Most repositories have a Compose file in their root. Finding a stack's file there is therefore no evidence that
+    // its `repo` means this repository, if `origin` has another name.
     const isPlausible = ({ config, files }: Entry): boolean =>
       !origin.includes(':') ||
       files[0]?.includes('/') ||
@@ -216,7 +224,10 @@ class KomodoImporter {
     return [...listed.filter((path) => path !== own), ...(own && this.#compose.checkout.exists(own) ? [own] : [])];
   }
 
-  /** The values go into a committed file, so only committed ones are used, and no secrets. */
+  /**
+   * Converts a stack's `environment` to `vars`. Those go into a committed file, so only values that are committed
+   * already are used, and no secrets.
+   */
   #convertEnvironment(entry: Entry, envFiles: readonly string[]): Readonly<Record<string, string>> {
     const lookUp = (_: string, name: string): string => {
       const { value, is_secret: isSecret } = this.#find('variable', name) ?? {};

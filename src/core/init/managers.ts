@@ -31,7 +31,10 @@ const TOOLS: readonly (readonly [RegExp, Manager['tool'], Manager['kind']])[] = 
   [/shizunge\/gantry$/, 'Gantry', 'updater'],
   [/(?:^|\/)tugtainer$/, 'Tugtainer', 'updater'],
 ];
-/** These belong to the manager in whose project they are. */
+/**
+ * The images of databases and socket proxies. In the project of a deploy or update tool, they count as part of that
+ * tool.
+ */
 const COMPANION = /(?:^|\/)(?:mongo|ferretdb|postgres(?:-documentdb)?|(?:docker-)?socket-proxy)$/;
 const MONITOR_ONLY = /--monitor-only(?!=false)|WATCHTOWER_MONITOR_ONLY\W+(?:true|1)/i;
 
@@ -40,7 +43,10 @@ function identify(image: string): Pick<Manager, 'tool' | 'kind'> | null {
   return tool && kind ? { tool, kind } : null;
 }
 
-/** `isDedicated` means that the project has nothing else to run. */
+/**
+ * Finds the deploy and update tools among a project's services. `isDedicated` means that the project runs nothing but
+ * those tools and their databases or socket proxies.
+ */
 export function findDeclaredManagers(
   compose: ComposeFiles,
   project: Project,

@@ -32,7 +32,9 @@ export interface EngineMatches {
 
 interface Match {
   readonly found: EngineProject;
-  /** Null if only the name or the services match. */
+  /**
+   * Where the project's files are in the repository, going by its labels. Null if only its name or its services match.
+   */
   readonly located: LocatedProject | null;
   /** The projects of the repository that it can be, the likeliest first. */
   readonly bases: readonly Project[];
@@ -140,7 +142,10 @@ function matchProject(
   return bases.length === 1 ? { found, located: null, bases } : null;
 }
 
-/** A second clone on this host, such as one for trials, is another installation with its own data. */
+/**
+ * Drops the matches of projects that were started from a second clone on this host while this checkout runs the same
+ * file. Such a clone, perhaps for trials, is another installation with its own data.
+ */
 function dropOtherClones(compose: ComposeFiles, matches: readonly Match[]): readonly Match[] {
   const own = matches.filter((match) => isFromThisCheckout(compose, match));
   return matches.filter(
@@ -152,7 +157,10 @@ function dropOtherClones(compose: ComposeFiles, matches: readonly Match[]): read
   );
 }
 
-/** A host's folder or Komodo server may have another name than its node, as when `init` runs on that host. */
+/**
+ * Maps the node names that were guessed from the repository to the nodes on which those projects really run. A host's
+ * folder or Komodo server may have another name than its node, as when `init` runs on that host.
+ */
 function findNodeAliases(
   matches: readonly Match[],
   surveys: readonly EngineSurvey[],

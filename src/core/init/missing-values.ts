@@ -11,7 +11,7 @@ export interface MissingValue {
   /** `key` stands for the key to the SOPS file in `name`. */
   readonly kind: 'variable' | 'file' | 'mount' | 'key';
   readonly name: string;
-  /** The checkout supplies it when it is used as the overlay. */
+  /** Whether the checkout has the value outside git, and so supplies it if the checkout is used as the overlay. */
   readonly inOverlay: boolean;
 }
 

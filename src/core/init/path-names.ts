@@ -23,7 +23,10 @@ export const DEVELOPMENT_FILE = /(?:^|[._-])(?:dev|development|local|debug|test|
 export const SHARED_FOLDER = /^[._]*(?:common|base|shared|lib|fragments?|includes?)$/i;
 export const OVERRIDE_FOLDER = /(?:^|[._-])(?:overrides?|overlays)$/i;
 
-/** The folders that hold a file's project, which does not include the folder of a default file: that is the project. */
+/**
+ * Lists the folders above a file's project. For a file with a default name, such as compose.yaml, the file's own folder
+ * is the project itself, and so is not listed.
+ */
 function listParents(path: string): readonly string[] {
   return path.split('/').slice(0, COMPOSE_FILES.some((name) => name === basename(path)) ? -2 : -1);
 }

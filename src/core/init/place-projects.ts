@@ -14,7 +14,8 @@ export function placeProjects(
   layout: NodeLayout,
 ): { readonly discover: readonly string[]; readonly documents: ReadonlyMap<Project, string> } {
   const isTaken = (stem: string): boolean => ['yaml', 'yml'].some((type) => compose.checkout.exists(`${stem}.${type}`));
-  // Without a document, the loader takes a project whose file another stack loads for a part of that stack.
+  // A project whose Compose file another stack also loads needs its own Stack document. Without one, Windlass would
+  // take it for a part of that other stack.
   const loaded = projects.flatMap((project) => compose.listParts(project).map(({ path }) => path));
   const isShared = ({ files: [main = ''] }: Project): boolean => loaded.indexOf(main) !== loaded.lastIndexOf(main);
   const needsOwnDocument = (project: Project): boolean =>
@@ -41,7 +42,7 @@ export function placeProjects(
     if (project.document) continue;
     if (owners.get(project.folder) !== project || !matchGlobs(discover, project.folder)) {
       let stem = `stacks/${getProjectId(project).replace('@', '.')}`;
-      // The loader would pair the document with a folder of the same name.
+      // `stacks/NAME.yaml` may exist already, or would be read as the settings of an existing folder `stacks/NAME`.
       if (isTaken(stem) || compose.checkout.exists(stem)) stem += '.stack';
       documents.set(project, `${stem}.yaml`);
     } else if (needsOwnDocument(project)) documents.set(project, join(project.folder, 'stack.yaml'));

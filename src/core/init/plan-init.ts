@@ -32,7 +32,7 @@ export interface InitReport {
     readonly files: readonly string[];
     readonly document: string | null;
     readonly suspended: string | null;
-    /** Its containers or Swarm services were found. */
+    /** Set if the stack's containers or Swarm services were found on an engine. */
     readonly onEngine?: true;
     /** Why it counts as a Swarm stack. Absent for a Compose project. */
     readonly swarm?: string;
@@ -180,7 +180,10 @@ function readFleet(compose: ComposeFiles): UnknownMap | null {
   return file === undefined ? null : asMap(compose.parse(file).documents[0]);
 }
 
-/** A fleet that names no node may be deployed on the local one. Mapping its folders now would move those stacks. */
+/**
+ * Whether an existing fleet names no node. It may be deployed on the local node already, and assigning its folders to
+ * nodes now would move those stacks.
+ */
 const isSingleNodeFleet = (fleet: UnknownMap | null, existing: readonly Project[]): boolean =>
   fleet !== null &&
   !fleet.nodes &&
@@ -216,7 +219,10 @@ function listSkipped(declared: FoundProjects, projects: readonly Project[]): rea
   return [...byFile.values()].filter(({ file }) => !listed.has(file));
 }
 
-/** Compose named an unnamed root project after this folder. The name is pinned unless the remote gives the same one. */
+/**
+ * Returns the `name` for fleet.yaml that keeps the name of an unnamed project in the repository's root, which Compose
+ * named after the checkout's folder. Returns undefined if there is none, or if the remote's URL gives the same name.
+ */
 function findRootName(compose: ComposeFiles, projects: readonly Project[]): string | undefined {
   const root = projects.find(({ folder, files }) => folder === '' && compose.findDeclaredName('', files) === '');
   return root?.name === getUrlTail(compose.checkout.originUrl ?? '', 1) ? undefined : root?.name;

@@ -15,7 +15,7 @@ export interface Project {
   readonly origin: 'stack' | 'doco-cd' | 'swarm-cd' | 'komodo' | 'default' | 'file' | 'engine';
   /** Its containers or Swarm services exist. */
   readonly isOnEngine?: true;
-  /** Its name in Komodo, and those of the stacks that Komodo deploys first. */
+  /** `resource` is the stack's name in Komodo, and `after` names the stacks that Komodo deploys before it. */
   readonly resource?: string;
   readonly after?: readonly string[];
   readonly dependsOn?: readonly string[];
@@ -38,7 +38,10 @@ export interface Project {
 
 export const getProjectId = ({ name, node = LOCAL_NODE }: Project): string => formatStackId(name, node);
 
-/** No document declares it. */
+/**
+ * Whether the project was found by its Compose files alone, and not through a Stack document, another tool or an
+ * engine.
+ */
 export const isDiscovered = ({ origin }: Project): boolean => origin === 'default' || origin === 'file';
 
 export const DEFAULT_BRANCHES: readonly string[] = ['main', 'master'];

@@ -6,11 +6,18 @@ import { findDeclaredManagers } from './managers.ts';
 import { getProjectId, type Note, type Project } from './project.ts';
 import { isSecretVariable, substituteVariables } from './variables.ts';
 
-/** `answered` are the nodes whose engines listed their projects. */
+/**
+ * Whether the project's engine is known not to have the project. `answered` are the nodes whose engines listed their
+ * projects.
+ */
 export const isAbsent = ({ isOnEngine, node = LOCAL_NODE }: Project, answered: readonly string[]): boolean =>
   !isOnEngine && answered.includes(node);
 
-/** An adoption starts nothing that does not run. If no project runs, these hosts are new, and all are meant to start. */
+/**
+ * Suspends the projects that are only another deploy or update tool, and those that their engine does not have, because
+ * a takeover must start nothing new. If no engine has any project, the hosts are new, and the absent projects are meant
+ * to start.
+ */
 export function suspendUnwanted(
   compose: ComposeFiles,
   projects: readonly Project[],

@@ -11,7 +11,7 @@ const LOCAL_DRIVERS: readonly unknown[] = ['bridge', 'host', 'macvlan', 'ipvlan'
 const SERVICE_KEYS = asMap(asMap(PROJECT_KEYS['services'])['*']);
 /** A Swarm stack deploys with these, but they have no effect there. */
 const COMPOSE_KEYS = ['container_name', 'network_mode', 'profiles', 'devices', 'privileged'];
-/** The other runtime cannot run the project at all. */
+/** The weight of a sign which shows that only one of the two runtimes can run the project at all. */
 const DECISIVE = 100;
 const SWARM_WEIGHTS: Readonly<Record<string, number>> = { mode: 1, external: DECISIVE, template_driver: DECISIVE };
 const SWARM_WEIGHT = 2;

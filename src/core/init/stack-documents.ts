@@ -48,13 +48,19 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
   });
 }
 
-/** Files or a name chosen in an untracked `.env` are written down, so that they also hold without the overlay. */
+/**
+ * Whether an untracked `.env` sets the variable. The files or the name that it chooses are then written into the Stack
+ * document, so that they also apply without the overlay.
+ */
 function hasUntrackedSetting(compose: ComposeFiles, folder: string, variable: string): boolean {
   const dotenv = join(folder, '.env');
   return !compose.paths.has(dotenv) && compose.readVariables([dotenv]).has(variable);
 }
 
-/** The overlay of a remote node cannot choose files, so an untracked override is written down for it. */
+/**
+ * Whether the Stack document can omit `files`, because the default choice gives the same ones. The overlay of a remote
+ * node cannot add files to that choice, so an untracked override file must be listed for such a node.
+ */
 const usesDefaultFiles = (compose: ComposeFiles, { folder, files, node = LOCAL_NODE, isOnEngine }: Project): boolean =>
   compose.findDefaultFiles(folder).join('\0') === files.join('\0') &&
   (node === LOCAL_NODE || !isOnEngine || files.every((file) => compose.paths.has(file))) &&

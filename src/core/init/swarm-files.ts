@@ -7,7 +7,10 @@ import type { FoundProjects, Project, SkippedFile } from './project.ts';
 import { weighRuntimeSigns } from './runtime-signs.ts';
 
 const GENERIC_WORD = /^(?:docker|compose|stack|swarm|deploy|prod|production|ya?ml)$/i;
-/** What a script that runs `docker compose up`, or a repository that is written for Swarm, adds to the balance. */
+/**
+ * How much the repository adds to a project's score for Swarm or Compose: a script that runs `docker compose up` counts
+ * for Compose, and many other Swarm projects count for Swarm.
+ */
 const CONTEXT_WEIGHT = 3;
 
 const weighProject = (compose: ComposeFiles, files: readonly string[]) =>
@@ -19,7 +22,10 @@ const weighProject = (compose: ComposeFiles, files: readonly string[]) =>
 export const isSwarmFile = (compose: ComposeFiles, file: string): boolean =>
   weighRuntimeSigns(compose, [file]).balance > 0;
 
-/** Gives each project whose files speak for Swarm its sign. The projects of one repository tend to share a runtime. */
+/**
+ * Sets `swarmSign`, the reason to treat a project as a Swarm stack, on each project whose files point to Swarm. The
+ * other projects count as evidence too, because those of one repository tend to share a runtime.
+ */
 export function withSwarmSigns(
   compose: ComposeFiles,
   projects: readonly Project[],
@@ -53,7 +59,10 @@ export function findDevelopmentFiles(compose: ComposeFiles): readonly SkippedFil
     });
 }
 
-/** Also returns the override files, which `docker stack deploy` does not read on its own. */
+/**
+ * Marks and names the projects that are Swarm stacks. Their override files are returned as skipped, because `docker
+ * stack deploy` does not read those on its own.
+ */
 export function markSwarmProjects(
   compose: ComposeFiles,
   found: FoundProjects,

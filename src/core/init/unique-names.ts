@@ -46,7 +46,8 @@ function assignNamesOnNode(found: readonly Project[]): NamedProjects {
         const suspended = `renamed from "${name}", which ${problem}; under the new name it starts with empty named volumes`;
         return { ...project, name: reserveName(project, taken), suspended };
       }
-      // With an equal rival, adopting the running project could apply another host's definition to it.
+      // If another project has an equal claim to the name, the running project may belong to either. Adopting it could
+      // apply another host's definition to it.
       return group[1] && rankProject(group[1]) === rankProject(project)
         ? { suspended: `several projects are named "${name}"; check that this is the one on this host`, ...project }
         : project;

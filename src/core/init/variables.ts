@@ -17,7 +17,10 @@ const PLAIN_VALUE =
   /^(?:true|false|yes|no|\d{0,3})$|^(?:\.{0,2}\/[\w./-]+|(?:op|pass|infisical|bws|ref\+\w+):\/\/.*)$/i;
 const URL_WITH_PASSWORD = /:\/\/[^\s/@]*:[^\s/@]+@/;
 
-/** Such a value is not copied, even from a committed file, so that removing it there removes it from the repository. */
+/**
+ * Whether a variable looks like a secret. `init` never copies such a value, even from a committed file, so that
+ * removing it from that file removes it from the repository.
+ */
 export const isSecretVariable = (name: string, value: string): boolean =>
   URL_WITH_PASSWORD.test(value) ||
   ((SURELY_SECRET.test(name) || REDACTED_EVERYWHERE.test(name)) && !PLAIN_VALUE.test(value));

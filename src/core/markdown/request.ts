@@ -39,7 +39,7 @@ const HOUR_MS = 3600_000;
 const DAY_MS = 24 * HOUR_MS;
 
 const MAX_LISTED = 10;
-/** These only repeat a signature that counts. */
+/** A signature that is ignored for one of these reasons only repeats one that counts, so it is not listed. */
 const REPETITIONS: ReadonlySet<string> = new Set(['same-person', 'statement-repeated']);
 
 const SIGNER_VERBS: Readonly<Record<StatementType, string>> = {
@@ -172,7 +172,10 @@ function formatSignerReasons({ summary, said = [] }: RequestView): string | null
   return formatList('What the signers said', kept);
 }
 
-/** The details are left out, because they can name files on the controller's host. */
+/**
+ * Lists the signatures that do not count. The detailed errors are left out, because they can name files on the
+ * controller's host.
+ */
 function formatIgnored({ summary, ignored = [] }: RequestView): string | null {
   if (summary.isFinished) return null;
   // Anyone who can push can add unverified statements, so those of known signers come first.

@@ -3,7 +3,10 @@ import type { CommitSummary } from '../state/revision.ts';
 
 export type NotificationLevel = 'info' | 'warning' | 'error';
 
-/** A request that fails also ends its wait, which must not look like good news. */
+/**
+ * Whether the message reports a problem's end as good news. A request that fails also ends the problem that it was
+ * waiting, but that must not look like a recovery.
+ */
 export const isRecovery = ({ status, level }: Notification): boolean => status === 'resolved' && level === 'info';
 
 /** The generic webhook sends these fields as JSON, so they are a public format. All texts are plain and redacted. */

@@ -1,4 +1,5 @@
-// Problems, and the findings that open and close them.
+// Defines problems, which receivers are told about when they begin and end, and findings. A finding says whether a
+// problem exists right now, and so opens or closes it.
 import type { Notification } from './notification.ts';
 
 /** A notification before it gets its ID, time and link. */
@@ -14,9 +15,12 @@ export interface Problem {
   readonly clearSinceMs?: number;
   /** The IDs of the receivers that got the failure, and so get its recovery. Absent until the problem is announced. */
   readonly notified?: readonly string[];
-  /** The stages that were announced. Each is announced once, however often the problem returns to it. */
+  /**
+   * The stages of the problem that were announced, such as a failed rollback after a failed deploy. Each is announced
+   * once, however often the problem returns to it.
+   */
   readonly stages?: readonly string[];
-  /** A stage that waits for its delay. */
+  /** A stage that the problem has reached, but that has not lasted long enough to be announced. */
   readonly nextStage?: { readonly name: string; readonly sinceMs: number };
   /** A summary has named the problem, so neither it nor its end gets a message of its own. */
   readonly isSummarized?: true;
@@ -31,7 +35,7 @@ export interface Failing {
   readonly affected?: readonly string[];
   /** Set if the problem has stages that need different actions of the operator. */
   readonly stage?: string;
-  /** A notice of this round names the problem, which takes the place of its announcement. */
+  /** Set if a summary that is sent at the same time names the problem, which then gets no message of its own. */
   readonly isSummarized?: boolean;
 }
 
@@ -48,7 +52,10 @@ export type Finding = Failing | Clear;
 /** Something that happened once. */
 export interface Notice {
   readonly content: Content;
-  /** The keys of problems whose recovery says the same. Their receivers do not get the notice. */
+  /**
+   * The keys of the problems whose recovery message says the same as this notice. The receivers that were told of those
+   * problems do not get the notice.
+   */
   readonly coveredBy: readonly string[];
   /** The stacks that a summary names, for the receivers' `stacks` filters. */
   readonly affected?: readonly string[];

@@ -35,7 +35,7 @@ export interface StackFacts {
 
 export interface Activity {
   readonly kind: 'idle' | 'repair' | 'deploy' | 'rollback';
-  /** Whether that is still under way, so that a failure in Ready is an earlier one. */
+  /** Whether the activity is still under way. If so, a failure in the Ready condition comes from an earlier attempt. */
   readonly isRunning: boolean;
 }
 
@@ -46,7 +46,10 @@ export const describeStack = (stack: string, summary: string, revision = '') => 
   ...(revision === '' ? {} : { revision }),
 });
 
-/** The problem of a change that does not get through. The services that it breaks are a part of it. */
+/**
+ * Tells whether a change to the stack is failing to get through, or has recovered. Services that the change has broken
+ * count as part of this problem. Returns null if the conditions show neither.
+ */
 export function findStackFinding(
   { stack, conditions, health, readActivity, readRollbackRequest, readRollbackEnd }: StackFacts,
   open: Problem | undefined,
@@ -86,7 +89,10 @@ export function findStackFinding(
   return describeFailure(stack, 'deploy failed', ready, delayMs);
 }
 
-/** The problem of an applied version that does not run, whatever becomes of a newer one. A repair that fails is a part of it. */
+/**
+ * Tells whether the services of the deployed version are down, or have recovered, whatever becomes of a newer version.
+ * A failed repair counts as part of this problem. Returns null if the conditions show neither.
+ */
 export function findServicesFinding(facts: StackFacts, open: Problem | undefined): Finding | null {
   const { stack, conditions } = facts;
   const [ready, healthy] = [findCondition(conditions, 'Ready'), findCondition(conditions, 'Healthy')];
@@ -144,7 +150,8 @@ export function findDriftFinding(
       ? clear({ ...describeStack(stack, 'drift ended', revision), topic: 'drift', reason: 'DriftEnded', message })
       : null;
   const content = { level: 'warning', topic: 'drift', reason, message } as const;
-  // The heals of a crash loop were reported with it.
+  // Healing a service in a crash loop looks like drift that keeps coming back, but the crash loop has been reported
+  // already.
   if (reason === 'PersistentDrift' && hasLoopedRecently(health.crashes ?? [], nowMs)) return null;
   if (reason === 'PersistentDrift')
     return failing({ ...describeStack(stack, 'drift keeps coming back', revision), ...content });

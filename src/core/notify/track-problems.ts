@@ -1,4 +1,5 @@
-// Compares findings with the known problems, and decides which receiver gets which message.
+// Compares the findings, which say what is failing or fine right now, with the known problems, and decides which
+// receiver gets which message.
 import { matchesStack } from '../state/stack-address.ts';
 import type { Clear, Content, Draft, Failing, Finding, Notice, Problem } from './problem.ts';
 import type { ReceiverFilter } from './receiver-settings.ts';

@@ -20,7 +20,10 @@ export interface ClientInput {
 }
 
 interface Setting {
-  /** Gives the value between double quotes in the container's shell. */
+  /**
+   * Shell text, such as `$POSTGRES_USER`, that expands to the value when the container's shell reads it in double
+   * quotes.
+   */
   readonly expansion: string;
   /** The value itself, if it may be printed. */
   readonly literal?: string;

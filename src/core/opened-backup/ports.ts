@@ -30,7 +30,10 @@ export function parsePortRequest(text: string): PortRequest {
   return { service, port: Number(port), localPort: Number(local ?? 0) };
 }
 
-/** A bare number means the only service, or the only one that is no database. Throws USAGE. */
+/**
+ * Chooses the service for a `--port` option. A port without a service belongs to the only service, or to the only one
+ * that is not a database. Throws USAGE.
+ */
 export function assignService(
   request: PortRequest,
   services: readonly string[],
@@ -56,7 +59,7 @@ export const listPublishedPorts = ({ services }: ComposeProject): Readonly<Recor
     }),
   );
 
-/** Lists the published ports that no request has named. */
+/** Lists the published ports that no `--port` option has named. */
 export const listOtherPorts = (
   published: Readonly<Record<string, readonly number[]>>,
   requested: readonly Omit<ForwardedPort, 'localPort'>[],

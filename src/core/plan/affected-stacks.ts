@@ -5,7 +5,7 @@ import { listDeclaredDependencies } from './dependencies.ts';
 
 type Fleet = Pick<LoadedFleet, 'stacks'>;
 
-/** Every node asks for the same comparison. */
+/** Caches the affected stacks for a pair of fleets, because every node asks for the same comparison. */
 const comparisons = new WeakMap<Fleet, WeakMap<Fleet, ReadonlyMap<string, readonly string[]>>>();
 
 /**

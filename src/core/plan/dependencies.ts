@@ -74,7 +74,10 @@ interface Candidate {
   readonly external: boolean;
 }
 
-/** A stack follows the one that declares a container which it joins, and the one that recreates its network. */
+/**
+ * Lists the stacks that must deploy after another, because the other declares a container whose namespaces or volumes
+ * they share, or recreates a network that they use.
+ */
 function listReplacers(projects: readonly Desired[], index: ObservedIndex): readonly Candidate[] {
   const byProject = new Map(projects.map((desired) => [desired.project, desired]));
   const owners = new Map<string, string>();

@@ -63,7 +63,10 @@ function findNetwork(
   return network ? { spec: toNetworkSpec(network) } : null;
 }
 
-/** A network that is missing keeps its `recorded` entry. */
+/**
+ * Lists the stack's external networks that were created by hand, with the settings to create them again. A network that
+ * is missing now keeps its entry from `recorded`.
+ */
 export const listHandMadeNetworks = (
   desired: Desired,
   index: ObservedIndex,

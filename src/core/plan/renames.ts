@@ -12,7 +12,10 @@ export function findFormerStacks(desired: Desired, removed: readonly Applied[]):
   return best === 0 ? [] : removed.filter((_, position) => scores[position] === best);
 }
 
-/** Finds the service that continues `before`: two of its name, its image and its mount targets are the same. */
+/**
+ * Finds the service in `desired` that continues `before`. At least two of these three must match: the name, the image
+ * and a mount target.
+ */
 export function findSuccessorService(before: DesiredService, desired: Desired): DesiredService | undefined {
   const likeness = (after: DesiredService): number =>
     (before.name === after.name ? 1.5 : 0) + Number(hasSameImage(before, after)) + Number(sharesTarget(before, after));

@@ -1,5 +1,6 @@
-// Proves that `docker compose config` will read only a scratch folder. Compose opens files and URLs by itself, so no
-// port can stop it. This check accepts only what it fully understands, and does not rely on the resolver's own walk.
+// Proves that `docker compose config` will read only the scratch folder of a pull request's preview. Compose opens
+// files and URLs by itself, so Windlass cannot intercept its reads. This check accepts only what it fully understands,
+// and does not rely on the resolver's own search for the project's files.
 
 import { posix } from 'node:path';
 import { asFields, asList } from '../json.ts';
@@ -38,7 +39,10 @@ type Fields = Readonly<Record<string, unknown>>;
 const expandShort = (value: unknown): Fields => (typeof value === 'object' ? asFields(value) : { path: value });
 const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-/** The loader's syntax query nests a whole file below an extension key, where Compose follows nothing. */
+/**
+ * Whether the text is the document with which Windlass asks Compose only to parse a file's YAML. It nests the whole
+ * file below `x-values`, where Compose follows no path.
+ */
 function isSyntaxQuery(text: string): boolean {
   const [first, second, ...rest] = text.split(/[\r\n\u0085\u2028\u2029]/);
   return first === 'services: {}' && second === 'x-values:' && rest.every((line) => /^(?: |-\s|-$)/.test(line));

@@ -29,7 +29,10 @@ export function listChangedVariables({ before, after }: ChangedFile): readonly C
   return changed;
 }
 
-/** `texts` are the YAML and env files that may use the variable, by path. At least one must. */
+/**
+ * Whether the changed variable is used only for image tags and digests. `texts` are the YAML and env files that may use
+ * it, by path, and at least one must.
+ */
 export function setsOnlyVersions(
   { name, before, after }: ChangedVariable,
   texts: ReadonlyMap<string, string>,

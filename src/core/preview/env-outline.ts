@@ -4,7 +4,10 @@
 import { readRawEnvFile, withoutUnset } from '../render/interpolation.ts';
 import { SURELY_SECRET } from '../render/secrets/secret-names.ts';
 
-/** What Compose must be able to parse a value as. */
+/**
+ * The kind of a value, such as a number or a path. Its placeholder must be of the same kind, so that Compose can parse
+ * it.
+ */
 export type Shape = 'empty' | 'text' | 'path' | (typeof TYPED_SHAPES)[number][0];
 
 export interface VariableOutline {
@@ -38,7 +41,10 @@ function findShape(name: string, value: string, isComposed: boolean): Shape {
   return (isComposed ? undefined : TYPED_SHAPES.find(([, pattern]) => pattern.test(value))?.[0]) ?? 'text';
 }
 
-/** The last line of an unquoted key in base64 reads as an assignment. */
+/**
+ * Whether a parsed line is a real variable. The last line of an unquoted key in base64 ends in `=`, and so reads as an
+ * assignment whose name is a part of the secret.
+ */
 const isVariable = (name: string, value: string): boolean =>
   /^[A-Za-z_]\w{0,99}$/.test(name) && !(/^=*$/.test(value) && /[a-z]/.test(name));
 

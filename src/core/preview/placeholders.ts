@@ -1,5 +1,6 @@
-// The values that stand in for private ones during one preview. None depends on the real value. The same variable gets
-// the same one in every revision, and a branch cannot predict it, so a literal in git never passes for it.
+// The made-up values that replace private ones during one preview of a pull request. No placeholder depends on the real
+// value. A variable gets the same placeholder in every revision, and a branch cannot predict it, so a literal in git
+// never passes for one.
 import { digestParts } from '../render/content-digests.ts';
 import { formatEnvFile } from '../render/interpolation.ts';
 import { COMPOSE_SETTING, guessShape, type Shape, type VariableOutline } from './env-outline.ts';
@@ -82,7 +83,10 @@ export class Placeholders {
     return variables.map((variable) => this.#formatLine(variable, origin)).join('');
   }
 
-  /** SOPS leaves the names in a dotenv file readable, and keeps the ciphertext of a value that an edit does not change. */
+  /**
+   * Replaces each encrypted value of a SOPS dotenv file with a placeholder, without decrypting it. SOPS leaves the
+   * names readable, and an unchanged value keeps its ciphertext, and so its placeholder.
+   */
   replaceCiphertext(text: string, known: readonly VariableOutline[]): string {
     const outlines = new Map(known.map((variable) => [variable.name, variable]));
     const lines = text.split(/\r?\n/).map((line) => {

@@ -19,11 +19,11 @@ export interface PublicRevision {
 export interface FieldSources {
   readonly proposed: PublicRevision;
   readonly baseline: PublicRevision | undefined;
-  /** The stored state that `baseline` stands for. */
+  /** The stored desired state of the `baseline` revision, which has the real values in place of placeholders. */
   readonly real: Desired | undefined;
   /** The deployed state, if none of its values came from a host file or an encrypted one. */
   readonly deployedFromGit: Desired | undefined;
-  /** Whether the prediction took values from `real`. */
+  /** Whether the predicted state of the pull request has taken values from `real`, which must not be published. */
   readonly isRebased: boolean;
   /** The variables whose names only a host file has. */
   readonly hostVariables: ReadonlySet<string>;
@@ -57,7 +57,7 @@ export function publishFields(change: Change, sources: FieldSources): Change {
     const former = before === display(real[path]) ? baseline[path] : before === deployed[path] ? before : undefined;
     const isFromBranch = !sources.isRebased || after?.endsWith(UNCOMPARED);
     const next = sources.proposed.templates.get(service)?.[path] ?? (isFromBranch ? after : proposed[path]);
-    // A variable that replaces a secret may be a guess of it.
+    // The new value of a variable that was secret stays hidden too, because it may be a guess of that secret.
     const isHidden = variable !== '' && real[path]?.startsWith('~');
     return {
       path,

@@ -1,14 +1,20 @@
-// Predicts the desired state of a stack whose secrets and host files stay closed. The proposed revision and an earlier
-// one are both resolved with placeholders. What is equal in the two is taken from the stored state of the earlier one,
-// which was resolved with the real values.
+// Predicts the desired state that a pull request gives a stack, without reading its secrets and host files. The
+// proposed revision and an earlier one, the baseline, are both resolved with placeholders. What is equal in the two is
+// taken from the stored ("real") state of the baseline, which was resolved with the real values.
 import { digestDesired } from '../render/desired-digest.ts';
 import { getUnlabelledHash } from '../render/unlabelled-hash.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { DesiredSwarm } from '../swarm/desired.ts';
 
-/** Matches no real digest. Otherwise a branch could replace a placeholder with a guess, and see if it is in sync. */
+/**
+ * A digest that matches no real one. It replaces the digests that a pull request changes. Otherwise a branch could
+ * replace a placeholder with a guess of the secret, and see whether the preview finds the stack in sync.
+ */
 const UNKNOWN = '~unknown';
-/** Ends a value from the branch, so that it equals no private one. */
+/**
+ * This character is appended to a value from the pull request, so that the value never equals a private one. A match
+ * would confirm a guess of a secret.
+ */
 export const UNCOMPARED = '\ufdd2';
 
 export interface Versions<T> {
@@ -28,7 +34,10 @@ export interface RebaseFacts {
 
 const isEqual = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** Items that only the real state has, such as the services of a Compose file on the host, stay. */
+/**
+ * Merges the three versions of a list, item by item. Items that only the stored state has, such as the services of a
+ * Compose file on the host, stay.
+ */
 function rebaseList<T>(
   { real, baseline, proposed }: Versions<readonly T[]>,
   identify: (item: T, position: number) => unknown,
@@ -59,7 +68,7 @@ function mergeProperties<T extends object>({ real, baseline, proposed }: Version
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as T;
 }
 
-/** The service matches no container, whatever its definition. */
+/** Replaces the service's hashes with one that matches no container, so that a diff always reports it as changed. */
 export const withUnknownHash = (service: DesiredService): DesiredService => ({
   ...service,
   hash: UNKNOWN,
@@ -119,7 +128,10 @@ function rebaseService(versions: Versions<DesiredService>, { deployed }: RebaseF
   return { ...rebased, digest: real.digest, otherHashes: real.otherHashes } as DesiredService;
 }
 
-/** A placeholder hides that a mount or a build takes files from git, but the real state has their paths. */
+/**
+ * Marks the service as changed if the pull request edits files that it mounts or builds from through a private
+ * variable. The placeholder hides that the path leads to files from git, but the stored state has the real path.
+ */
 function markChangedFiles(
   service: DesiredService,
   { real, baseline }: Versions<Desired>,

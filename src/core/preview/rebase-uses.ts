@@ -3,9 +3,10 @@ import { isAnonymous, isSameLocation } from '../storage/location.ts';
 import type { Use } from '../storage/uses.ts';
 
 /**
- * Works out a pull request's mounts from the live ones. Where the baseline mounts the same location, the result has
- * what the baseline's service mounts at that target now. A mount that is only in `defined` comes from a file that was
- * not read, and stays.
+ * Predicts the real mounts after a pull request. `proposed` are its mounts and `baseline` those of an earlier revision,
+ * both with placeholders for private values. If a proposed mount has the location of a baseline mount, it gets the
+ * location that the baseline mount has in `live`. A mount that only the stack's definition (`defined`) has comes from a
+ * file that the preview did not read, and stays.
  */
 export function rebaseUses(
   live: readonly Use[],

@@ -5,7 +5,10 @@ import { notPreviewed } from './not-previewed.ts';
 
 /** Compose ends a line, and thus a comment, at some of these. The others indicate another encoding. */
 const AMBIGUOUS_CHARACTER = /[\0\u0085\u2028\u2029\ufffd]|\r(?!\n)|.\ufeff/s;
-/** Our reader drops a value with `!reset`. Under another tag of the same length, the value is checked too. */
+/**
+ * `!reset` is replaced with this tag before parsing, because our YAML reader would drop the tagged value unchecked.
+ * Both tags have the same length.
+ */
 const RESET_STAND_IN = '!other';
 const SAFE_TAG = /^(?:!other|!override|tag:yaml\.org,2002:(?:str|int|float|bool|null))$/;
 

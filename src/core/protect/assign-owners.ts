@@ -12,8 +12,8 @@ export interface Claim {
   readonly address: Location;
   readonly isWritable: boolean;
   /**
-   * The place is a part of the host or holds the folders of several stacks, so writing to it does not make it this
-   * stack's.
+   * Whether the volume or folder is a part of the host, or holds the folders of several stacks. Writing to it then does
+   * not make it this stack's.
    */
   readonly isGeneral: boolean;
   /** The stack is not examined in this run, and its settings do not exclude the place. */
@@ -39,11 +39,14 @@ function compare(a: Claim, b: Claim): number {
   );
 }
 
-/** Maps each claim that gives way to the claim of the owner. */
+/**
+ * Decides which stack backs up each shared volume or folder. Maps the mount (claim) of each other stack to the owner's.
+ */
 export function assignOwners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
   const owners = new Map<Claim, Claim>();
   const standing: Claim[] = [];
-  // A claim can give way only to one whose place contains its own, so outer places are decided first.
+  // A mount can lose only to another stack's mount that contains it, so the outer volumes and folders are decided
+  // first.
   const ordered = claims.toSorted(
     (a, b) => getAddress(a.address).length - getAddress(b.address).length || compare(b, a),
   );
@@ -51,8 +54,8 @@ export function assignOwners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim
     const rivals = standing.filter(
       (other) =>
         contains(other.address, claim.address) &&
-        // A stack that writes the very same place is a rival even if it would not back it up, since that is its
-        // decision.
+        // A stack that writes to the very same volume or folder competes for it even if it would not back it up, since
+        // leaving it out is that stack's decision.
         (other.holds(findPathWithin(other.address, claim.address) ?? '') ||
           (other.isWritable && !other.isGeneral && isSameLocation(other.address, claim.address))),
     );

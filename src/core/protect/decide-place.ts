@@ -1,4 +1,4 @@
-// Decides which backup setting, if any, should name a volume or folder.
+// Decides which backup setting, if any, should name a volume or folder. Either one is called a place here.
 import type { MountCoverage, Verdict } from '../archive/coverage.ts';
 import { isStrictlyWithin, isWithin } from '../paths.ts';
 import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../spec/backup-selection.ts';
@@ -7,7 +7,7 @@ import { type DataKind, DISPENSABLE, isDispensable } from './classify.ts';
 import { isLarge } from './subfolders.ts';
 import { isSystemFolder } from './system-folders.ts';
 
-/** A folder inside a place that a backup of the place can skip. */
+/** A subfolder of a volume or folder that a backup of the whole can skip. */
 export interface Part {
   readonly path: string;
   readonly kind: keyof typeof DISPENSABLE;
@@ -61,7 +61,7 @@ export interface Place {
 }
 
 export interface PlaceContext {
-  /** The places of all stacks that share the settings file. */
+  /** The volumes and folders of all stacks that share the settings file. */
   readonly places: readonly Place[];
   /** Whether there is an archive or a backup setting. Without either, no coverage exists that could be reduced. */
   readonly hasBackups: boolean;
@@ -108,7 +108,10 @@ function mayLeaveOut(place: Place, context: PlaceContext): boolean {
   return !context.hasBackups && place.obstacle === null && (place.owner !== undefined || isLarge(place.sizeBytes));
 }
 
-/** Lists the parts that the settings could exclude, and do not yet. A mount inside the place has its own decision. */
+/**
+ * Lists the subfolders of a volume or folder that the backup settings could exclude, and do not yet. A subfolder that
+ * holds another mount is left out, because that mount gets its own decision.
+ */
 export const listNewParts = (place: Place, { places }: Pick<PlaceContext, 'places'>): readonly Part[] =>
   place.parts.filter(
     ({ path }) =>

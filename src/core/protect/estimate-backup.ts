@@ -31,7 +31,10 @@ export interface History {
   readonly days: number;
 }
 
-/** Rules overlap, because one archive can be the last, the daily and the weekly one. `nowMs` only anchors the schedule. */
+/**
+ * Estimates how many archives retention keeps, and how far they reach back. The rules of `keep` overlap, because one
+ * archive can be the last, the daily and the weekly one. `nowMs` is only the time from which the schedule is sampled.
+ */
 export function estimateHistory(
   schedule: Schedule | undefined,
   keep: RetentionPolicy | undefined,

@@ -6,7 +6,10 @@ import type { YamlEdit } from '../spec/edit-yaml.ts';
 import type { BackupConfig } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 
-/** `last` keeps the backups before several updates of one day. */
+/**
+ * The proposed retention. `last` keeps the backup from before each update, even if there are several updates on one
+ * day.
+ */
 const KEEP = { last: 3, daily: 7, weekly: 4, monthly: 3 } as const;
 
 /**

@@ -9,7 +9,7 @@ import type { Place } from './decide-place.ts';
 const MAX_BULK_ENTRIES = 100;
 const NAMEABLE = /^[^*?\\\u0000-\u001f]{1,200}$/;
 
-/** What the fleet's defaults and each stack get. */
+/** The backup settings that `protect` proposes, both for the fleet's defaults and for each stack. */
 export const listSavingDefaults = (hasRestic: boolean): Pick<BackupConfig, 'quiesce' | 'restic'> => ({
   quiesce: 'auto',
   ...(hasRestic && { restic: ['**'] }),
@@ -20,7 +20,7 @@ export interface SavingsInput {
   readonly settings: BackupConfig;
   /** What the edited file sets itself. */
   readonly written: BackupConfig | undefined;
-  /** The places that a backup holds. */
+  /** The volumes and folders that the stack's backups include. */
   readonly held: readonly Place[];
   readonly hasRestic: boolean;
 }

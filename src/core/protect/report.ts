@@ -3,7 +3,10 @@ import type { MountCoverage } from '../archive/coverage.ts';
 import type { DataKind } from './classify.ts';
 
 export interface PlaceReport {
-  /** Its name in the backup settings. A subfolder that is left out follows the name of its volume or folder. */
+  /**
+   * The name of the volume or folder in the backup settings. For a subfolder that is left out, its path follows that
+   * name.
+   */
   readonly place: string;
   readonly type: MountCoverage['type'];
   readonly kind: DataKind;
@@ -12,7 +15,7 @@ export interface PlaceReport {
   readonly sizeBytes: number | null;
   /** What a backup does once the proposal is committed. */
   readonly action: 'back-up' | 'dump' | 'leave-out' | 'uncovered';
-  /** The other stack whose backups hold a place that this one leaves out. */
+  /** If this stack leaves the volume or folder out, the other stack that backs it up. */
   readonly owner?: string;
   /** Whether the proposal changes `action`. */
   readonly isNew: boolean;

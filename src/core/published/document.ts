@@ -105,7 +105,10 @@ export type StatusReading =
       readonly isStale: boolean;
       /** The fingerprint of the controller's key. */
       readonly key: string;
-      /** True if nothing vouched for the key, and this reading pinned it. */
+      /**
+       * True if nothing vouched for the controller's key, so that this clone has just recorded it as trusted on first
+       * use.
+       */
       readonly isFirstUse: boolean;
     }
   | { readonly kind: 'unknown'; readonly reason: StatusUnknownReason; readonly detail: string; readonly help: string };

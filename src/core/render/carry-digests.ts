@@ -22,7 +22,10 @@ export function carryDigests(desired: Desired, earlier: readonly Desired[]): Des
   return { ...carried, ...digestDesired(carried) };
 }
 
-/** `declared` is the same revision without the names that the restore gave to anonymous volumes. */
+/**
+ * Records for each restored service the digest that it has as declared, so that it does not count as changed later.
+ * `declared` is the same revision without the names that the restore gave to anonymous volumes.
+ */
 export const withDeclaredDigests = (restored: Desired, declared: Desired): Desired => ({
   ...restored,
   services: restored.services.map((service) => {
@@ -43,7 +46,10 @@ function isUnchanged(before: Definition, after: Definition): boolean {
   return hasSameInputs(before.desired, after.desired) || differsOnlyInSpelling(before, after);
 }
 
-/** A record without `versionlessDigest` predates canonical models, and so has the spelling of its Compose version. */
+/**
+ * Whether two desired states may spell the same definition differently. A record without `versionlessDigest` was not
+ * converted to the spelling of Compose 2, and so has that of its own Compose version.
+ */
 const isSpelledDifferently = (before: Desired, after: Desired): boolean =>
   before.composeVersion !== after.composeVersion ||
   before.recipe !== after.recipe ||
@@ -57,8 +63,9 @@ const isSpellingField = (path: string): boolean =>
   path.endsWith('.bind.create_host_path') || path.startsWith('label_file.') || path === `labels.${LABELS.definition}`;
 
 /**
- * Decides when the inputs changed together with Compose. In doubt the service counts as changed: `fields` omits empty
- * values and shortens long ones, so equal fields alone do not explain a different hash.
+ * Whether two definitions of a service differ only in spelling, for when the stack's files and the Compose version have
+ * both changed. In doubt the service counts as changed: `fields` omits empty values and shortens long ones, so equal
+ * fields alone do not explain a different hash.
  */
 function differsOnlyInSpelling(before: Definition, after: Definition): boolean {
   if (after.service.otherHashes?.includes(before.service.hash)) return true;

@@ -22,7 +22,7 @@ export function toCanonicalModel(output: string, dialect: ComposeDialect): strin
   if (dialect === 'compose2') return output;
   return stringifyRawJson(
     mapServices(parseRawJson(output), (service) =>
-      // The labels of these files are already in `labels`.
+      // `label_file` is dropped, because Compose has already merged the labels of those files into `labels`.
       withoutField(
         mapBinds(service, (bind) => swapCreateHostPath(bind, true)),
         'label_file',
@@ -43,7 +43,10 @@ const mapServices = (model: RawValue, change: (service: RawValue) => RawValue): 
 const mapBinds = (service: RawValue, change: (bind: RawValue) => RawValue): RawValue =>
   mapField(service, 'volumes', (volumes) => mapItems(volumes, (volume) => mapField(volume, 'bind', change)));
 
-/** Writes `create_host_path` only if it is `spelled`, which is also what its absence meant before. */
+/**
+ * Converts a bind's `create_host_path` to the other Compose version, which writes the key only if its value is
+ * `spelled`. In the input, a missing key means that same value.
+ */
 function swapCreateHostPath(bind: RawValue, spelled: boolean): RawValue {
   const current = getRawField(bind, CREATE_HOST_PATH);
   if (current?.kind === 'scalar') return current.raw === String(spelled) ? bind : withoutField(bind, CREATE_HOST_PATH);

@@ -10,7 +10,10 @@ const BYTE_SIZES = ['mem_limit', 'mem_reservation', 'mem_swappiness', 'memswap_l
 /** JSON allows these characters in a string. YAML rejects them or reads them as line breaks. */
 const UNSAFE_IN_YAML = /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]/g;
 
-/** `model` is canonical. The result means the same to a Compose of the given dialect as the original files. */
+/**
+ * `model` has the spelling of Compose 2. The result means the same to a Compose of the given dialect as the original
+ * files.
+ */
 export function toComposeInput(model: string, dialect: ComposeDialect): string {
   const text = dialect === 'compose5' ? stringifyRawJson(toLaterDialect(parseRawJson(model))) : model;
   const project: Draft<ComposeProject> = JSON.parse(text, unescapeKeys);

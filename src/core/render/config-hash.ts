@@ -21,7 +21,10 @@ export interface ServiceHash {
   readonly hash: string;
   /** The hashed text: compact JSON without the fields that Compose omits, and with `$$` unescaped. */
   readonly text: string;
-  /** The label depends on the parents' container IDs, so it must be computed with `hashWithIds`. */
+  /**
+   * Whether the config-hash label depends on the container IDs of `parents`. It must then be computed with
+   * `hashWithIds`.
+   */
   readonly needsIds: boolean;
   /** Services whose containers this one shares a namespace or volumes with. */
   readonly parents: readonly string[];

@@ -38,7 +38,8 @@ export function digestContent(
     if (entry.path === inside) return digestParts(entry.mode, entry.oid);
     if (isWithin(entry.path, inside)) under.push(entry.path, entry.mode, entry.oid);
   }
-  // The digest equals that of the separate parts, of which a large folder has too many for one call.
+  // The parts are joined first, because a large folder has too many of them to pass as arguments. The digest is the
+  // same.
   return under.length === 0 ? null : digestParts(under.join('\0'));
 }
 

@@ -60,7 +60,10 @@ export function digestDesired({
   return { digest: digest(true), digestUnscaled: digest(false) };
 }
 
-/** Drops the digests that came from an earlier state. Only the deployed commit is sure to inherit them again. */
+/**
+ * Drops the digests that were carried over from an earlier desired state of the stack. The result stays comparable
+ * later, whereas only the deployed commit is sure to get the same digests carried over again.
+ */
 export function withoutInheritedDigests(desired: Desired): Desired {
   const own = {
     ...desired,

@@ -1,5 +1,6 @@
-// Adds Windlass's labels to the output of `docker compose config`, with the result that a second run of Compose with
-// the override would have. Digests cover the key order, so every case in which that order is not certain is declined.
+// Adds Windlass's labels to the output of `docker compose config`, which saves a second run of Compose with an override
+// file. The result must equal that run's, including the key order, which is hashed. Where that order is not certain,
+// the work is left to Compose.
 import {
   getRawEntries,
   getRawField,

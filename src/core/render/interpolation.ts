@@ -10,7 +10,7 @@ const INVALID_SYNTAX = 'invalid interpolation format; write `$$` for a literal d
 /** Variables that repeat each other grow exponentially. Expansion stops at the size of Linux's largest environment variable. */
 const MAX_VALUE_LENGTH = 128 * 1024;
 
-/** The text as Compose sees it. */
+/** Removes the markers of unset variables from an interpolated text, which leaves the text as Compose sees it. */
 export const withoutUnset = (traced: string): string => traced.replace(UNSET, '');
 export const findUnset = (traced: string): string[] => [
   ...new Set(Array.from(traced.matchAll(UNSET), ([, name = '']) => name)),

@@ -15,11 +15,13 @@ export type OverlayContent = { readonly trackedPath: string } | { readonly versi
 
 /** The digests of the inputs that cannot be identified without reading files. An empty digest adds nothing to a label. */
 export interface InputDigests {
-  /** By source, the mounts whose real path is another. */
+  /** By mount source, the real path and content digest of each mount whose source leads through a symlink. */
   readonly links: ReadonlyMap<string, { readonly path: string; readonly digest: string }>;
-  /** By service, what only a new container picks up, regardless of `onFileChange`. */
+  /** By service, the digest of the inputs that only a new container picks up, regardless of `onFileChange`. */
   readonly services: ReadonlyMap<string, { readonly digest: string }>;
-  /** By service. */
+  /**
+   * By service, the image that it builds, the digest of the build's inputs, and the services whose images it builds on.
+   */
   readonly builds: ReadonlyMap<
     string,
     { readonly image: string; readonly digest: string; readonly bases: readonly string[] }

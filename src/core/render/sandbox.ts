@@ -1,4 +1,5 @@
-// Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
+// Cuts a resolved project off from the host and from other projects, so that a temporary copy of a stack, as in a drill
+// or rehearsal, can run safely beside the original.
 import {
   type ComposeMount,
   type ComposeProject,
@@ -20,25 +21,31 @@ import { leaveOutServices } from './leave-out.ts';
 import { toAnonymousKey } from './private-data.ts';
 import type { Variant } from './variant.ts';
 
-/** These reach no host, but they expose a container or take a name that the original has. */
+/** These keys give no access to the host, but they expose a container or take a name that the live stack has. */
 const EXPOSING_KEYS = ['ports', 'container_name', 'labels', 'label_file', 'logging', 'external_links', 'mac_address'];
 const MEMORY_KEYS = ['mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
-/** A build cannot do without these, so they are refused instead of dropped. */
+/**
+ * A build cannot do without these keys. If one reaches the host, it is reported as an obstacle instead of being
+ * dropped.
+ */
 const BUILD_INPUTS = ['context', 'dockerfile', 'additional_contexts'];
-/** On an internal network alone, the host still answers at the gateway's address. */
+/**
+ * Gives the bridge no address. On a network that is merely `internal`, the host would still answer at the gateway's
+ * address.
+ */
 const HOSTLESS_BRIDGE = { driver_opts: { 'com.docker.network.bridge.inhibit_ipv4': 'true' } };
 /** When the host runs out of memory, the kernel kills a process with this score first. */
 const KILL_FIRST = 1_000;
 /**
- * The host's folders that get no empty replacement, because the image's own files there, such as its certificates, are
- * closer to the host's than an empty folder is.
+ * The volume that replaces one of these host folders is filled from the image instead of staying empty. The image's own
+ * files there, such as its certificates, are closer to the host's than an empty folder is.
  */
 const SYSTEM_FOLDER = /^\/(?:etc|usr|lib\w*|s?bin)(?:\/|$)/;
 
 export interface StandIns {
-  /** The folders of the host for which the copy gets empty ones. */
+  /** The host folders that the sandboxed stack gets as empty volumes. */
   readonly folders: readonly string[];
-  /** Maps files of the host to their copies. */
+  /** Maps the path of a mounted host file to that of the copy which the sandboxed stack mounts instead. */
   readonly files: Readonly<Record<string, string>>;
 }
 
@@ -52,9 +59,12 @@ export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal' | 'i
 }
 
 export interface SandboxedProject extends Required<Pick<Sandbox, 'omitted' | 'images' | 'lostAccess' | 'liveNames'>> {
-  /** The keys of the volumes that stand in for storage whose owner is unknown. */
+  /**
+   * The keys of the empty volumes that replace host folders, external volumes and volumes with driver options. It is
+   * unknown which user owns the files in the replaced storage.
+   */
   readonly emptyVolumes: readonly string[];
-  /** It must go through Compose again before it is hashed. */
+  /** The sandboxed Compose project, as JSON. It must go through Compose again before it is hashed. */
   readonly text: string;
   /** The access that cannot be taken away. */
   readonly obstacles: readonly string[];
@@ -77,7 +87,7 @@ class ProjectSandbox {
   readonly #omitted = new Set<string>();
   readonly #lostAccess = new Map<string, readonly string[]>();
   readonly #emptyVolumes = new Set<string>();
-  /** The names under which the original's builds are known, and those of the copy's. */
+  /** Maps each name of an image that the live stack builds to the name under which the sandboxed stack builds it. */
   readonly #images: Readonly<Record<string, string>>;
 
   constructor(model: ComposeProject, input: SandboxInput) {
@@ -118,7 +128,10 @@ class ProjectSandbox {
     return `${this.#boundary.project}-${service}`;
   }
 
-  /** Records why a part of a model is not allowed. */
+  /**
+   * Whether a part of the Compose model stays away from the host. If it does not, the access that it asks for is
+   * recorded.
+   */
   #allows(part: Fields): boolean {
     const found = listHostAccess(part, this.#boundary);
     for (const access of found) {
@@ -287,7 +300,10 @@ class ProjectSandbox {
     return { ...limitMemory(service, rehearsal.memoryBytes), ...(isSwarm ? {} : { oom_score_adj: KILL_FIRST }) };
   }
 
-  /** On Swarm, a proxy reads the labels of the service. */
+  /**
+   * Removes the labels from `deploy`, because on Swarm a reverse proxy reads them and would send traffic to the
+   * sandbox. The reservations are removed too if they reach the host.
+   */
   #confineDeploy(deploy: Fields, toModel: (fields: Fields) => Fields): Fields {
     const unlabeled = without(deploy, ['labels']);
     if (this.#allows(toModel({ deploy }))) return unlabeled;
@@ -296,7 +312,8 @@ class ProjectSandbox {
 
   #confineBuild(name: string, build: Fields, toModel: (fields: Fields) => Fields): Fields {
     const builds = this.#input.rehearsal?.builds ?? {};
-    // A Dockerfile names its base by the original's tag, which holds the deployed version.
+    // If another service builds the base image, the Dockerfile names it by the live stack's tag, which holds the
+    // deployed version. That name is redirected to the sandbox's own build.
     const bases = (builds[name]?.bases ?? []).map((base) => [
       String(builds[base]?.image).replace(/:latest$/, ''),
       `docker-image://${this.#nameImage(base)}`,

@@ -27,7 +27,10 @@ export interface Generation {
    * Maps a mounted folder to its replacement. Relative paths start at the stack's tree; a replacement may be absolute.
    */
   readonly folders: Readonly<Record<string, string>>;
-  /** The declaration that each listed volume stands in for, by key. A different declaration is not overridden. */
+  /**
+   * By key, the volume that the Compose file declared when the replacement in `volumes` was made. If the file declares
+   * another volume now, the replacement is not applied.
+   */
   readonly declared?: Readonly<Record<string, string>>;
 }
 
@@ -59,7 +62,7 @@ export interface Variant {
   readonly isolated?: boolean;
   /** The container names that the original stack uses, and that its copy must therefore drop. */
   readonly takenNames?: readonly string[];
-  /** Leaves out all other services. */
+  /** If set, the project keeps only these services and their dependencies. */
   readonly only?: OnlyServices;
   /**
    * Sandboxes the project with private internal networks, private volumes and no host folders. It keeps the networks of
@@ -69,7 +72,7 @@ export interface Variant {
   readonly imitation?: Imitation;
   /** Set for the sandbox of a rehearsal, which also builds and updates. */
   readonly rehearsal?: {
-    /** The limit of each container. */
+    /** The memory limit of each container. */
     readonly memoryBytes: number;
     /** By service, the name of the image that the original builds, and the services that this build is based on. */
     readonly builds?: Readonly<Record<string, { readonly image: string; readonly bases: readonly string[] }>>;
@@ -78,7 +81,7 @@ export interface Variant {
   readonly private?: PrivateData;
   /** Replaces the placement constraints of Swarm services, by service. */
   readonly constraints?: Readonly<Record<string, readonly string[]>>;
-  /** Overrides the stored generation. */
+  /** Says where the restored volumes and folders are, in place of the locations that are stored for the stack. */
   readonly generation?: Generation;
 }
 
@@ -103,7 +106,10 @@ export function withoutPorts(text: string, { ports = {}, isolated = false }: Var
   return stringifyRawJson(isolated ? withoutAddresses(project) : project);
 }
 
-/** The engine gives a subnet to one network only, and an address to one container. */
+/**
+ * Drops fixed subnets and addresses, because the engine gives a subnet to only one network, and an address to only one
+ * container.
+ */
 function withoutAddresses(project: RawValue): RawValue {
   const dropFromEach = (map: RawValue, keys: readonly string[]): RawValue =>
     mapEntries(map, (entry) =>
@@ -145,7 +151,7 @@ export function buildPortsOverride(text: string, { ports = {}, isolated = false,
 export const isHostPort = (published: readonly string[]): boolean =>
   published.length === 1 && /^[0-9]+$/.test(published[0] ?? '');
 
-/** Points the project at the volumes and folders of a generation. */
+/** Points the project at restored volumes and folders that are not under their declared names. */
 export function withGeneration(text: string, generation: Generation, treeDir: string): string {
   const { volumes, folders } = generation;
   if (Object.keys(volumes).length + Object.keys(folders).length === 0) return text;

@@ -26,7 +26,10 @@ export const formatApproveCommand = (file: SignedFile): string => formatSigningC
 export const formatRejectCommand = (id: string, subject: string | null = null): string =>
   formatSigningCommand('reject', { id, subject });
 
-/** The help of a code for a reader whose clone has not checked out the request. */
+/**
+ * Returns the help for a request's status code, with commands that also work in a clone that has not checked out the
+ * request.
+ */
 export const getHelpForAnyClone = (code: AuthorisationCode | ReasonCode, file: SignedFile): string =>
   getRequestHelp(code, file.id, (action) => formatSigningCommand(action, file));
 

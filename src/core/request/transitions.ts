@@ -46,7 +46,7 @@ export function advanceRequest(
 ): RequestSnapshot {
   const state = events.reduce<RequestState>(nextRequestState, snapshot.state);
   const { atMs, reason, detail = '' } = change;
-  // These fields belong to the previous reason.
+  // `removedAtCommit` and `waitCode` are dropped, because they describe the request's previous reason.
   const { removedAtCommit: _commit, waitCode: _code, ...base } = snapshot;
   if (state === snapshot.state) return { ...base, reason, detail };
   const history = [...snapshot.history, { state, atMs, reason }].slice(-MAX_HISTORY_ENTRIES);

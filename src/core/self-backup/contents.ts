@@ -19,7 +19,7 @@ export interface SavedFile extends Permissions {
 
 export interface OmittedFile {
   readonly path: string;
-  /** Follows the path in a sentence. */
+  /** Why the file was not saved, worded so that it can follow the path in a sentence. */
   readonly problem: string;
 }
 
@@ -58,9 +58,9 @@ export interface DatabaseDump {
 export type DumpedValue = string | number | null | { readonly base64: string };
 
 export interface RunningController {
-  /** Its host and process. */
+  /** The host and process of the controller. */
   readonly owner: string;
-  /** How often it looks into each store. */
+  /** How often the controller lists each archive store, to see whether another controller wants to take over. */
   readonly checkMs: number;
 }
 
@@ -79,7 +79,7 @@ export interface RecoveryKit extends SavedSetup {
   readonly version: number;
   /** Names the folder of the backups in each store. */
   readonly controller: string;
-  /** The rank of a backup that existed when the kit was written. */
+  /** The generation of the controller's backups when the kit was written. Each bootstrap starts a higher generation. */
   readonly generation: number;
   readonly madeAtMs: number;
   readonly ageKey: string;
@@ -105,7 +105,10 @@ export function parseKit(text: string, path: string): RecoveryKit {
   return kit as RecoveryKit;
 }
 
-/** The text must be authenticated. Throws ARCHIVE_TOO_NEW. */
+/**
+ * Parses a backup of the controller without checking its shape, so the caller must have verified where the text comes
+ * from. Throws ARCHIVE_TOO_NEW.
+ */
 export function parseBackup(text: string): ControllerBackup {
   const backup = JSON.parse(text) as ControllerBackup;
   if (backup.format !== BACKUP_FORMAT || backup.version !== CONTENTS_VERSION)

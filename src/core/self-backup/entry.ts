@@ -3,19 +3,27 @@ import { canonicalBytes } from '../archive/canonical-json.ts';
 import { ARCHIVE_FORMAT, type BlobRef, readManifest } from '../archive/manifest.ts';
 
 export interface Rank {
-  /** Each bootstrap raises it, so that the lost controller cannot outrank its successor by writing later. */
+  /**
+   * Each `windlass bootstrap` raises the generation, and a higher one wins over a later time. A replaced controller
+   * therefore cannot outrank its successor by writing a later backup.
+   */
   readonly generation: number;
   readonly madeAtMs: number;
 }
 
 export interface BackupEntry extends Rank {
   readonly id: string;
-  /** Null for a probe, with which a bootstrap asks a running controller for a sign of life. */
+  /**
+   * The encrypted backup. Null for a probe, an empty entry with which `windlass bootstrap` asks a running controller
+   * for a sign of life.
+   */
   readonly blob: BlobRef | null;
 }
 
 const KEPT_BACKUPS = 10;
-/** Removing costs several requests, so it waits until a few backups are due. */
+/**
+ * Old backups are removed only once a store has more entries than this, because each removal costs several calls to it.
+ */
 const MAX_ENTRIES = 15;
 
 export const compareRanks = (a: Rank, b: Rank): number => a.generation - b.generation || a.madeAtMs - b.madeAtMs;
@@ -39,7 +47,7 @@ export function parseEntry(controller: string, bytes: Uint8Array): BackupEntry |
   return { id: parsed.id, generation: Number(spec['generation']), madeAtMs, blob: files[0]?.blob ?? null };
 }
 
-/** `entries` are sorted, highest rank first. */
+/** Selects the controller's backups and probes to remove from a store. `entries` are sorted, highest rank first. */
 export function selectExpired(entries: readonly BackupEntry[]): readonly BackupEntry[] {
   if (entries.length <= MAX_ENTRIES) return [];
   const kept = entries.filter(({ blob }) => blob !== null).slice(0, KEPT_BACKUPS);

@@ -44,7 +44,10 @@ export const listNamedFiles = (paths: readonly NamedPath[], workDir: string): re
     kind === 'file' ? resolve(workDir, path) : kind === 'tls' ? listTlsFiles(resolve(workDir, path)) : [],
   );
 
-/** Other programs replace these files regularly, and no store needs them. */
+/**
+ * Whether the path is the API's TLS files or the vault's token. Other programs renew those regularly, and none is
+ * needed to reach an archive store.
+ */
 export const isRenewed = ({ keys }: NamedPath): boolean => /^(?:api\.tls\.|vault\.tokenFile$)/.test(keys.join('.'));
 
 export const listStoreReferences = (config: Controller | null): readonly string[] =>

@@ -19,7 +19,10 @@ export interface Relocated extends SavedFiles {
 /** The service finds this state directory without a setting. */
 const SERVICE_STATE_DIR = '/var/lib/windlass';
 
-/** Whatever `chosen` leaves open stays where it was. `currentDir` takes the settings of an installation without any. */
+/**
+ * Chooses where the restored controller keeps its files. A path that `chosen` does not set stays as it was. If the lost
+ * controller had no windlass.yaml, the new one goes into `currentDir`.
+ */
 export function planLayout(
   old: Layout,
   chosen: { readonly [Key in 'settingsPath' | 'stateDir' | 'overlay']?: string | undefined },
@@ -37,7 +40,9 @@ export function planLayout(
 
 type Move = readonly [from: string | null, to: string | null];
 
-/** The deepest folder that contains the path decides. */
+/**
+ * Returns where a path is after the folders have moved. If several of them contain the path, the deepest one decides.
+ */
 function movePath(path: string, moves: readonly Move[]): string {
   const [[from, to] = ['', '']] = moves
     .flatMap(([from, to]) => (from !== null && to !== null && isWithin(path, from) ? [[from, to] as const] : []))
@@ -50,7 +55,7 @@ export function relocateSetup(setup: SavedSetup, config: Controller, layout: New
   const places: readonly Move[] = [
     [setup.stateDir, layout.stateDir],
     [setup.overlay, layout.overlay],
-    // Compose files name these by their absolute path.
+    // The folders of env files stay where they are, because Compose files name them by their absolute path.
     ...(config.envFileDirectories ?? []).map(
       (folder): Move => [resolve(setup.workDir, folder), resolve(setup.workDir, folder)],
     ),
@@ -83,7 +88,10 @@ export function relocateSetup(setup: SavedSetup, config: Controller, layout: New
   };
 }
 
-/** Points the settings' credential files at other copies, and makes every other path absolute. */
+/**
+ * Returns the settings with every path made absolute. `locate` may replace the path of a file, such as a credential,
+ * with that of a temporary copy.
+ */
 export function redirectPaths(config: Controller, workDir: string, locate: (file: string) => string): Controller {
   const copy = structuredClone(config);
   for (const { keys, path, kind } of listNamedPaths(config)) {

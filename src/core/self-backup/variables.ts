@@ -10,7 +10,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 export const ENVIRONMENT_FILE = 'environment';
 
 const SAVED = /^(?:WINDLASS_\w+|SOPS_AGE_KEY(?:_FILE)?|(?:https?|all|no)_proxy|SSL_CERT_FILE|GIT_SSL_CAINFO)$/i;
-/** These belong to a client, or the layout has their values. */
+/** These variables are not saved. They configure a client, or name a directory whose path the backup records anyway. */
 const NOT_SAVED = /^WINDLASS_(?:KIT_PASSPHRASE|STATE|OVERLAY|SERVER|CA_FILE|STATUS_KEY|FORGE\w*)$/;
 const S3_VARIABLES = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'];
 const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_TLS_VERIFY', 'DOCKER_CERT_PATH'];
@@ -18,7 +18,7 @@ const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_TLS_VERIFY', 'DOCKER_CERT_PATH'
 export function selectVariables(config: Controller | null, env: Environment): Variables {
   const stores = [config?.archives, ...(config?.archives?.replicas ?? [])];
   const usesS3Variables = stores.some((store) => store?.kind === 's3' && !store.credentialsFile && !store.accessKey);
-  // A socket belongs to the host that is lost.
+  // The Docker variables are saved only for a remote engine, because a local socket is lost with its host.
   const isEngineRemote = /^(?:ssh|tcp):/.test(env['DOCKER_HOST'] ?? '');
   const named = [
     ...(config?.secrets?.environment ?? []),

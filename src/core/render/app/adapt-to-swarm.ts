@@ -19,7 +19,10 @@ export function adaptToSwarm(project: UnknownMap, owners: readonly VolumeOwner[]
 
 const getSource = (mount: unknown): unknown => (typeof mount === 'string' ? mount.split(':')[0] : asMap(mount).source);
 
-/** A task would copy the image's owner onto a volume that is still empty. */
+/**
+ * Sets `nocopy` on the mounts of volumes with a declared owner. Otherwise a Swarm task would give a volume that is
+ * still empty the owner of the image's folder.
+ */
 function withoutCopies(service: UnknownMap, owners: readonly VolumeOwner[]): UnknownMap {
   if (!Array.isArray(service.volumes)) return service;
   const volumes = service.volumes.map((mount: unknown) => {
@@ -34,7 +37,8 @@ function withDeploy(service: UnknownMap, project: UnknownMap): UnknownMap {
   const hasLocalData = asList(service.volumes).some((mount) => isLocalVolume(mount, project));
   const isGlobal = String(asMap(service.deploy).mode).startsWith('global');
   const deploy = {
-    // Names then resolve to the containers. Published ports need the virtual IP.
+    // With `dnsrr`, a service's name resolves to its containers, as on Compose. A service with published ports needs
+    // the virtual IP instead.
     ...(asList(service.ports).length === 0 ? { endpoint_mode: 'dnsrr' } : {}),
     // On any other node, the service would start with an empty volume.
     ...(hasLocalData && !isGlobal ? { placement: { constraints: ['node.role == manager'] } } : {}),
@@ -50,7 +54,10 @@ function isLocalVolume(mount: unknown, { volumes }: UnknownMap): boolean {
   return driver === 'local' && !['nfs', 'nfs4', 'cifs'].includes(String(asMap(options).type));
 }
 
-/** Swarm ignores `tmpfs`. Its mounts have no owner, so one that names an owner keeps the default mode, 1777. */
+/**
+ * Turns the `tmpfs` key, which Swarm ignores, into mounts of type tmpfs. Such a mount cannot have an owner, so an entry
+ * that names one keeps the default mode, 1777, and stays writable.
+ */
 function withTmpfsMounts(service: UnknownMap): UnknownMap {
   const { tmpfs, ...rest } = service;
   const entries = asList(tmpfs);

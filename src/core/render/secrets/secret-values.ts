@@ -24,7 +24,10 @@ export const maskValue = (salt: string, text: string): string => `~${digestParts
 
 const getVariable = (path: string): string => /^(?:environment|build\.args)\.(.*)/.exec(path)?.[1] ?? '';
 
-/** Returns a field as it may be printed. That hides more than storage does. `fields` are those of the same service. */
+/**
+ * Returns a field's value for printing, or `(secret)`. This hides more values than are masked in the stored state.
+ * `fields` are those of the same service.
+ */
 export function displayField(path: string, value: string, fields: Readonly<Record<string, string>> = {}): string {
   if (value === '') return value;
   const quotesSecret = Object.entries(fields).some(
