@@ -12,7 +12,10 @@ const MEMORY_TYPES = ['tmpfs', 'ramfs', 'devtmpfs'];
 const SYSTEM_MOUNT = /^\/(?:tmp|var\/tmp|dev|dev\/shm|run|run\/lock|run\/user\/\d+)?$/;
 const ANONYMOUS_VOLUME = /\/volumes\/[0-9a-f]{64}\/_data$/;
 
-/** `path` has no links, and `table` is the text of /proc/self/mountinfo. */
+/**
+ * Returns why files at `path` would vanish, or null if they last. `path` has no symbolic links, and `table` is the text
+ * of /proc/self/mountinfo.
+ */
 export function judgeVolatility(path: string, table: string, hasContainerMark: boolean): Volatility | null {
   const mounts = table.split('\n').flatMap((line) => {
     const [, root = '', point, type = ''] = /^\S+ \S+ \S+ (\S+) (\S+) .*? - (\S+)/.exec(line) ?? [];
@@ -22,8 +25,8 @@ export function judgeVolatility(path: string, table: string, hasContainerMark: b
     .toSorted((a, b) => a.point.length - b.point.length)
     .findLast(({ point }) => point === '/' || isWithin(path, point));
   if (mount === undefined) return null;
-  // A virtual machine that was made from a container image has the mark too, but only in a container is /etc/hosts a
-  // mount.
+  // `hasContainerMark` is not enough, because a virtual machine made from a container image has that mark too.
+  // Only in a real container is /etc/hosts a mount.
   const isContainer = hasContainerMark && mounts.some(({ point }) => point === '/etc/hosts');
   if (MEMORY_TYPES.includes(mount.type))
     return {

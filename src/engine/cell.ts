@@ -14,7 +14,7 @@ export class VerifyError extends Error {
   }
 }
 
-/** The state that all cells of a run share. */
+/** The state that all steps of a run share, on all targets. */
 export interface Run extends Shared {
   readonly plan: string;
   readonly journal: Journal | undefined;
@@ -47,7 +47,10 @@ export async function runCell<P>(
     return record(run.journal, error ? { ...entry, error: error.message } : entry);
   };
 
-  /** Must be called after the start is journaled. It checks again for a stop, which may arrive during that write. */
+  /**
+   * Executes and verifies the step. Call it after the start is journaled. It first checks again whether the run was
+   * halted, which may have happened during that write.
+   */
   const executeAndVerify = async (): Promise<CellOutcome> => {
     if (run.halted()) return 'cancelled';
     await deadline.call(() => {

@@ -1,4 +1,4 @@
-// Builds the state that the cells of a run or probe share, and the context passed to each step.
+// Builds the state that all steps of a run or a read-only probe share, and the context that is passed to each step.
 import { PlanCache } from './cache.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { DEFAULT_GRACE_MS } from './deadline.ts';

@@ -1,4 +1,4 @@
-// Enforces a cell's deadline: aborts its signal, then waits a grace period for the step to return.
+// Enforces the deadline of one step on one target: aborts its signal, then waits a grace period for the step to return.
 import type { Clock, Timer } from './clock.ts';
 
 export class DeadlineError extends Error {

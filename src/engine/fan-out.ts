@@ -1,13 +1,13 @@
 // Processes a list with a bounded pool of workers, each in a stable slot, and returns the results in input order.
 import type { CellResult } from './step.ts';
 
-/** The caller cancelled the run. No cell started after the cancellation. */
+/** The caller cancelled the run. No step started after the cancellation. */
 export class CancelledError extends Error {
   override readonly name = 'CancelledError';
-  /** The successful cells: satisfied, not applicable, or executed and verified. */
+  /** The results of the steps that succeeded on a target: satisfied, not applicable, or executed and verified. */
   readonly finished: readonly CellResult[];
   readonly failed: readonly CellResult[];
-  /** How many cells were not started, or stopped before they changed anything. */
+  /** How many steps were not started, or stopped before they changed anything. A step counts once for each target. */
   readonly remaining: number;
   constructor(results: readonly CellResult[], total: number, cause?: unknown) {
     const failed = results.filter((result) => result.outcome === 'failed');

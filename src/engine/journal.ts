@@ -1,4 +1,5 @@
-// Defines the journal that records each cell before and after it executes. The caller provides the storage.
+// Defines the journal, which records each step on each target before and after it executes. The caller provides the
+// storage.
 import { asError } from './thrown.ts';
 
 /** `unknown` means that the deadline expired and the step may still be running. */
@@ -19,7 +20,7 @@ export interface JournalRecord {
 
 export interface Journal {
   /**
-   * Must make the record durable before it returns or resolves. A cell does not execute if its start cannot be
+   * Must make the record durable before it returns or resolves. A step does not execute if its start cannot be
    * recorded.
    */
   record(entry: JournalRecord): void | Promise<void>;

@@ -13,9 +13,9 @@ export interface RunOptions {
 }
 
 export interface ProbeOptions extends Partial<RunOptions> {
-  /** Cancels the run: no new work starts, and the signals of running cells are aborted. */
+  /** Cancels the run: no new work starts, and the signals of running steps are aborted. */
   readonly signal?: AbortSignal;
-  /** Drains the run: no new work starts, and running cells finish. */
+  /** Drains the run: no new work starts, and running steps finish. */
   readonly stop?: AbortSignal;
   /** Use one cache per run. A run always closes its cache, whereas a probe closes only a cache that it created. */
   readonly cache?: PlanCache;

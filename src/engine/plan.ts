@@ -126,7 +126,10 @@ export class ExecutablePlan<P = unknown> {
     return formatStyledPreview(this.operation, await this.probe(withHints(options, hints)), width, hints);
   }
 
-  /** Returns the result of every started cell and any error, and never rejects. A dry run only probes. */
+  /**
+   * Runs the plan, and returns any error and a result for each step that started on a target. It never rejects. A dry
+   * run only checks what would be done.
+   */
   async run(options: ExecuteOptions = {}): Promise<RunOutcome> {
     if (!options.dryRun) return runPhases(this.operation, this.phases, options);
     try {

@@ -103,7 +103,7 @@ const noteLines = (cell: ProbeCell): string[] =>
     .map((line) => oneLine(line))
     .filter((line) => line !== '');
 
-/** Groups consecutive cells that have the same key. */
+/** Groups consecutive entries of the preview that have the same key. */
 function groupBy(cells: Preview, key: (cell: ProbeCell) => string): [string, ProbeCell[]][] {
   const groups: [string, ProbeCell[]][] = [];
   for (const cell of cells) {

@@ -28,7 +28,7 @@ export interface ProbeCell {
   readonly detail?: Json;
 }
 
-/** The probed cells, ordered by phase, then target, then step. */
+/** What a run would do, with one entry for each step on each target, ordered by phase, then target, then step. */
 export type Preview = readonly ProbeCell[];
 
 export async function probePhases<P>(

@@ -19,7 +19,7 @@ export class BarrierError extends Error {
 }
 
 export interface RunOutcome {
-  /** Every cell that started, in the plan's order. */
+  /** The result of each step that started on a target, in the plan's order. */
   readonly cells: readonly CellResult[];
   /** The unwrapped error of the target that failed first, a BarrierError or a CancelledError. */
   readonly error?: Error;

@@ -15,14 +15,17 @@ import { type HookSession, INTERRUPTED } from './session.ts';
 
 export class ActionRunner {
   readonly #session: HookSession;
-  /** The attempt that a crash interrupted. It can be repeated, counts as a failed attempt, or may still be running. */
+  /**
+   * The attempt that a controller crash interrupted. A `repeatable` one starts again, a `consumed` one counts as a
+   * failed attempt, and a `maybe-running` one could not be stopped.
+   */
   #interrupted: {
     readonly id: string;
     readonly attempt: number;
     readonly status: 'repeatable' | 'consumed' | 'maybe-running';
     readonly message: string;
   } | null = null;
-  /** False after a crash, until the replica counts that the sequence had set are applied again. */
+  /** False after a crash, until the replica counts that earlier actions of the hook had set are applied again. */
   #isReapplied = true;
 
   readonly #waitsEnded = new AbortController();
@@ -79,7 +82,7 @@ export class ActionRunner {
     }
     const interrupted = this.#interrupted?.id === id ? this.#interrupted : null;
     let attempt = interrupted?.attempt ?? 1;
-    // A stop was requested before the crash. Start nothing; the machine exits at its next transition.
+    // The hook was asked to stop before the crash. Start nothing, as the state machine exits at its next transition.
     if (this.#session.state.stop !== '')
       return interrupted
         ? this.#finish(action, cancelled(interrupted.message), log, { attempt, startedAtMs })

@@ -8,7 +8,9 @@ export interface TokenGrant {
 
 export interface PersonGrant {
   readonly kind: 'person';
-  /** Another provider may use the same addresses and groups for other people. */
+  /**
+   * Identifies the sign-in provider, because another provider may use the same addresses and groups for other people.
+   */
   readonly provider: string;
   readonly email: string | null;
   /** Only the groups that gave a role at the time of the sign-in. */

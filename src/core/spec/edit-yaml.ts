@@ -82,7 +82,7 @@ function appendItems(text: string, node: ParsedNode, added: object): string {
 function replaceNode(text: string, node: ParsedNode, value: unknown): string {
   const [start] = node.range;
   const [head, tail] = [text.slice(0, start), text.slice(findEnd(text, node))];
-  // A block list may be level with its key, which no other value may.
+  // A block list may have the same indentation as its key. No other value may, so the replacement is indented further.
   const gap = isBlock(node) && isSeq(node) ? '  ' : /[:-]$/.test(head) ? ' ' : '';
   return `${head}${gap}${formatFlow(value)}${tail.startsWith('#') ? ' ' : ''}${tail}`;
 }
@@ -118,7 +118,10 @@ function findLastItem(node: ParsedNode): ParsedNode | undefined {
   return isSeq(node) ? node.items.at(-1) : undefined;
 }
 
-/** A block's own range includes the comments and empty lines after it, which usually introduce what follows. */
+/**
+ * Returns the offset at which the node's content ends. The parser's range for a block also includes the comments and
+ * empty lines after it, which usually introduce what follows.
+ */
 function findEnd(text: string, node: ParsedNode): number {
   const last = isBlock(node) ? findLastItem(node) : undefined;
   const [start, end] = node.range;

@@ -22,7 +22,7 @@ export const listStacksOnNode = createLookup<LoadedStack>(({ stacks }) =>
 /** Lists the IDs of a node's stacks, providers first. */
 export const listInDeployOrder = createLookup<string>(({ layers }) => Map.groupBy(layers.flat(), getNodeName));
 
-/** Lists the stacks that name this one in `integrate` or `dependsOn`. */
+/** Lists the stacks that name the given stack in `integrate` or `dependsOn`. */
 export const listDeclaredDependents = createLookup<string>(({ stacks }) => {
   const dependents = new Map<string, string[]>();
   for (const [name, stack] of stacks)

@@ -25,7 +25,9 @@ export type Query =
   | { readonly kind: 'managed-projects' }
   /** An empty text if the state directory has a project folder for the stack. */
   | { readonly kind: 'project-folder'; readonly stack: string }
-  /** An empty text if the submodule is available. The caller then loads the commit again, with its files. */
+  /**
+   * Asks for a submodule. The answer is '' if it is available, and the caller then reloads the commit with its files.
+   */
   | { readonly kind: 'submodule'; readonly path: string }
   /** The plaintext of a SOPS file. */
   | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
@@ -99,7 +101,7 @@ export interface LoadedStack {
   readonly ports: Readonly<Record<string, readonly string[]>>;
   readonly replicas: Readonly<Record<string, number>>;
   readonly node: string;
-  /** With `nodes`, the ID of the copy that is deployed before this one. That copy may be broken. */
+  /** For a stack with several `nodes`, its ID on the node that is deployed before this one. It may be broken there. */
   readonly previousCopy?: string;
   readonly runtime: 'compose' | 'swarm';
   readonly suspend: { readonly reason: string; readonly untilMs: number } | null;
@@ -111,7 +113,7 @@ export interface LoadedStack {
   readonly onDataLeft: 'refuse' | 'warn' | 'allow';
   /** Whether updates are rehearsed and backed up first. A default of the fleet gives `with-backups`. */
   readonly safeUpdates?: 'always' | 'with-backups';
-  /** Set by `safeUpdates: when-possible`. */
+  /** Set by `safeUpdates: when-possible`, which lets an update go on after an inconclusive rehearsal. */
   readonly acceptsInconclusive?: true;
   /** How long a deliberately stopped or paused container is left alone. */
   readonly healStoppedAfterMs: number;
@@ -152,9 +154,9 @@ export interface LoadedFleet {
   readonly diagnostics: readonly Diagnostic[];
   /** Names in dependency order; stacks of one layer do not depend on each other. */
   readonly layers: readonly (readonly string[])[];
-  /** For each stack of a declaration with several nodes, broken or not, the IDs of all copies in order. */
+  /** For each stack that is declared on several nodes, broken or not, its IDs on all of them, in deploy order. */
   readonly copies?: ReadonlyMap<string, readonly string[]>;
-  /** The broken stacks that a change of the settings, without a commit, can make deployable by adding their node. */
+  /** The stacks that are broken because windlass.yaml lacks their node. Adding it can repair them without a commit. */
   readonly awaitingNode?: ReadonlyMap<string, LoadedStack>;
   /** The reason for each stack, broken or not, that is suspended in git with no end time. */
   readonly suspensions?: ReadonlyMap<string, string>;

@@ -1,4 +1,5 @@
-// Decides whether a restored stack boots once or twice.
+// Decides whether a restored stack starts once, or twice: first to rebuild data such as a database from a dump, and
+// then again for a clean start.
 import type { Backup } from './kinds/backup.ts';
 
 export const BOOTS = ['single', 'double'] as const;

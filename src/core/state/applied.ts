@@ -13,7 +13,7 @@ export interface AppliedJob {
   readonly name: string;
   readonly manual: boolean;
   readonly schedule?: Schedule;
-  /** When this schedule was deployed. Earlier slots are not caught up. */
+  /** When this schedule was deployed. Runs that it would have started before then are not made up for. */
   readonly sinceMs: number;
 }
 
@@ -27,7 +27,7 @@ export interface Applied extends Placement {
   /** The revision that first had this desired state, if a heal or an image update has recorded a later one since. */
   readonly firstRevision?: string;
   readonly atMs: number;
-  /** By service, the ID of its image. An older record holds what the tag pointed to at deploy time. */
+  /** By service, the ID of its image. An older record has the ID that the image's tag pointed to at deploy time. */
   readonly imageIds: Readonly<Record<string, string>>;
   /** The images that the containers got. Absent in older records. */
   readonly images?: ImagePins;
@@ -71,8 +71,9 @@ export interface Attempt {
   /** The digest of each completed phase's hooks when it ran. A phase whose hooks have changed since is due again. */
   readonly phaseDigests?: Readonly<Record<string, string>>;
   /**
-   * The post phases of the operations that have run a pre hook or changed containers, this attempt's and those that it
-   * replaced. Each is stored before that happens. Absent in older records.
+   * The post hook phases that must still run, because an operation of this attempt, or of an attempt that it replaced,
+   * has run a pre hook or changed containers. Each phase is stored before the operation does either. Absent in older
+   * records.
    */
   readonly owedPhases?: readonly string[];
   /** The unfinished operation that last changed containers, in this attempt or in one that it replaced. */
@@ -85,7 +86,10 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** The archive that was taken for this update, before its hooks or containers could change the data. */
   readonly backup?: string;
-  /** The mounts that this archive leaves out, by mistake and on purpose. Absent if it holds all of the stack's data. */
+  /**
+   * The mounts that the archive in `backup` leaves out, by mistake (`uncovered`) and on purpose (`excluded`). Absent if
+   * the archive holds all of the stack's data.
+   */
   readonly backupGaps?:
     | { readonly uncovered: readonly string[]; readonly excluded: readonly string[]; readonly isEmpty: boolean }
     | undefined;
@@ -98,9 +102,9 @@ export interface Attempt {
   readonly oneShotFailures?: number;
   /** The one-shots whose failure this rollback has got past. */
   readonly failedOneShots?: readonly string[];
-  /** Set if `lastFault` is one of those failures. */
+  /** Set if `lastFault` is a failure of the kind that `oneShotFailures` counts, which is retried only a few times. */
   readonly isLimited?: boolean;
-  /** By service. Each is stored before its update is sent to the Swarm. */
+  /** By Swarm service, its state just before this deploy updated it. Each entry is stored before the update is sent. */
   readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;
   /** By service, how often an update that Swarm paused has been continued. */
   readonly continuations?: Readonly<Record<string, number>>;
@@ -124,7 +128,7 @@ export const withStoppedServices = (attempt: Attempt, counts: Readonly<Record<st
 
 export const listStoppedServices = (attempt: Attempt | null): readonly string[] => Object.keys(attempt?.stopped ?? {});
 
-/** A new commit or desired state starts the count again. */
+/** Counts the failures with limited retries at this commit and desired state. A change of either resets the count. */
 export const countOneShotFailures = (attempt: Attempt | null, revision: string, digest: string): number =>
   attempt?.revision === revision && attempt.digest === digest ? (attempt.oneShotFailures ?? 0) : 0;
 

@@ -38,7 +38,7 @@ export interface MountedContent {
   readonly kind: 'bind' | 'config' | 'secret';
   /** Absolute path in the stack's project folder; for inline content the name of the config or secret. */
   readonly source: string;
-  /** The path that `source` leads to, if that is another. Read it with `getRealSource`. */
+  /** The path that `source` leads to through symbolic links, if it differs. Read it with `getRealSource`. */
   readonly realSource?: string;
   readonly target: string;
   /** SHA-256 over content (files: bytes and mode; folders: every path, mode and blob id). */
@@ -48,7 +48,10 @@ export interface MountedContent {
 
 export const getRealSource = ({ source, realSource }: MountedContent): string => realSource ?? source;
 
-/** The link is needed too, because the engine follows it whenever the container starts. */
+/**
+ * Lists the mount's source and, if it leads through a link, its real path. Both must exist, because the engine follows
+ * the link whenever the container starts.
+ */
 export const listSources = ({ source, realSource }: MountedContent): string[] => [
   source,
   ...(realSource ? [realSource] : []),
@@ -127,7 +130,10 @@ export interface DesiredService {
   /** The same volume names by mount target. Absent in older records. */
   readonly volumeAt?: Readonly<Record<string, string>>;
   readonly mounts: readonly MountedContent[];
-  /** The digest of its seccomp profile, and of the targets of links that it mounts without being recreated for their content. */
+  /**
+   * The digest of the service's seccomp profile, and of the targets of the symbolic links that it mounts without being
+   * recreated when their content changes.
+   */
   readonly fixedInputs?: string;
   readonly ports: readonly PublishedPort[];
   readonly dependsOn: readonly {
@@ -156,7 +162,7 @@ export interface VolumeOwner {
   readonly gid: number;
 }
 
-/** The mount sources that a stack uses in place. Each is at `join(directory, path)`. */
+/** The mount sources that a stack uses directly from the overlay. Each is at `join(directory, path)`. */
 export interface OverlayMounts {
   readonly directory: string;
   /** The project folder, relative to the repository root. */
@@ -180,21 +186,21 @@ export interface DecryptedFile {
   readonly executable: boolean;
 }
 
-/** What the sandbox of a drill or rehearsal has done to a stack. */
+/** How the temporary copy of a stack in a drill or rehearsal is isolated from the live stack and the host. */
 export interface Sandbox {
-  /** The only folders of the host that the copy may mount. */
+  /** The only folders of the host that the stack's temporary copy may mount. */
   readonly folders: readonly string[];
-  /** Describes the access that the original has and the copy lacks. */
+  /** Describes the access that the live stack has and its temporary copy lacks. */
   readonly omitted: readonly string[];
-  /** By service, the kinds of that access. */
+  /** By service, the kinds of access that the live stack has and its temporary copy lacks. */
   readonly lostAccess?: Readonly<Record<string, readonly string[]>>;
-  /** By service, the container's side of the TCP ports that the original publishes. */
+  /** By service, the container's side of the TCP ports that the live stack publishes. */
   readonly ports?: Readonly<Record<string, readonly number[]>>;
-  /** Maps each copy of a host file to the real path that it is taken from. */
+  /** A mounted host file is replaced with a duplicate. This maps the path of each duplicate to the file's real path. */
   readonly copiedFiles?: Readonly<Record<string, string>>;
   /** The names that the networks and volumes have in the live stack, by key. */
   readonly liveNames?: Readonly<Record<'networks' | 'volumes', Readonly<Record<string, string>>>>;
-  /** Maps the normalized name of each image that the original builds to the copy's build of it. */
+  /** Maps the normalized name of each image that the live stack builds to the temporary copy's own build of it. */
   readonly images: Readonly<Record<string, string>>;
   /** Set for a rehearsal, with the limit of each container. */
   readonly rehearsal?: { readonly memoryBytes: number };
@@ -229,11 +235,14 @@ export interface Desired {
   readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
   /** The unset variables that Compose replaced with empty strings, if any. They are not part of the digests. */
   readonly unset?: readonly string[];
-  /** What must be said about secrets that are unresolved or may be outdated. It is not part of the digests. */
+  /** Warnings about secrets that are unresolved or may be outdated. They are not part of the digests. */
   readonly secretWarnings?: readonly string[];
-  /** The same for mounts that are no place for data. */
+  /** Warnings about mounts whose source is no place to keep data. They are not part of the digests. */
   readonly mountWarnings?: readonly string[];
-  /** It comes from an earlier template of its bundled app, because the corrected one would recreate a container. */
+  /**
+   * Set if the stack was rendered from an earlier template of its bundled app, because the corrected template would
+   * recreate a container.
+   */
   readonly hasFormerTemplate?: true;
   /** Some variables come from a host env file or an encrypted one. */
   readonly hasPrivateEnv?: true;
@@ -245,11 +254,17 @@ export interface Desired {
   readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
-  /** For a copy of a stack, the folder that its jobs mount in place of each path of the original. */
+  /**
+   * For a stack that was copied from another, maps each path of the original stack to the folder that the copy's jobs
+   * mount instead.
+   */
   readonly privatePaths?: Readonly<Record<string, string>>;
-  /** Present in the copy of a drill or rehearsal. */
+  /** Present if this stack is the temporary copy that a drill or rehearsal runs. */
   readonly sandbox?: Sandbox;
-  /** Lets the resolve cache recheck the overlay without Compose. The paths are relative to the repository root. */
+  /**
+   * The mount sources and a digest with which a cached desired state is checked against the overlay again, without
+   * running Compose. The paths are relative to the repository root.
+   */
   readonly placement?: { readonly sources: readonly MountSource[]; readonly digest: string };
 }
 

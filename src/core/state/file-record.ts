@@ -1,5 +1,6 @@
-// The stored record of a tracked file: one line of the form `mode oid facts [marks...]`.
-// The marks are `OID?` (a write was started), `=OID` (keep the service's version) and `!OID` (take git's version).
+// The stored record of a file that Windlass deploys from git, and that a service may also write. It is one line of the
+// form `mode oid facts [marks...]`. The marks are `OID?` (a write was started), `=OID` (keep the service's version) and
+// `!OID` (take git's version).
 
 interface Blob {
   readonly mode: string;
@@ -36,13 +37,19 @@ export function parseLine(line: string): KnownFile {
 
 export const formatUnownedLine = (file: Blob): string => `${file.mode} ${file.oid} ${NOT_OURS}`;
 
-/** A file that was only about to be written may be the service's, even with identical content. */
+/**
+ * Whether the record proves that Windlass wrote the file. If Windlass was only about to write it, a service may have
+ * written it instead, even with identical content.
+ */
 export const isWrittenByWindlass = ({ facts }: KnownFile): boolean => facts !== '' && facts !== NOT_OURS;
 
 export const isUpToDate = (line: string | undefined, file: Blob): boolean =>
   line?.startsWith(`${file.mode} ${file.oid}`) === true && !line.includes('?');
 
-/** The record of a file that stays the service's. It declines the previous version too, so that a rollback does not conflict. */
+/**
+ * Formats the record of a file for which the service's version is kept instead of git's. The record declines git's
+ * previous version too, so that a rollback does not conflict.
+ */
 export function formatKeptLine(file: Blob, known: KnownFile): string {
   if (known.facts === '') return formatUnownedLine(file);
   if (known.oid !== file.oid) return `${formatUnownedLine(file)} =${known.oid}`;
@@ -50,7 +57,10 @@ export function formatKeptLine(file: Blob, known: KnownFile): string {
   return [file.mode, file.oid, known.facts, ...known.declined.map((oid) => `=${oid}`), ...chosen].join(' ');
 }
 
-/** Replaces any earlier choice. It holds for this version in git only. */
+/**
+ * Records whether the operator chose the service's file or git's. The choice replaces any earlier one, and holds only
+ * for this version in git.
+ */
 export function recordChoice(line: string | undefined, file: Blob, side: Side): string {
   const [mode = file.mode, oid = file.oid, facts = '?', ...marks] = line?.split(' ') ?? [];
   const fields = [mode, oid, facts, ...marks.filter((mark) => mark.endsWith('?'))];

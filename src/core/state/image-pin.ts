@@ -1,4 +1,4 @@
-// Identifies the exact image that a service runs, whatever its tag points to now.
+// Defines the image pin, which identifies the exact image that a service runs, whatever its tag points to now.
 
 export interface ImagePin {
   /** The service's `image`. A pin no longer applies once this changes. */
@@ -8,19 +8,25 @@ export interface ImagePin {
   readonly id: string;
   /** `REPOSITORY@sha256:…`, by which a pruned image is pulled again. Null if the image came from no registry. */
   readonly digest: string | null;
-  /** What the local tag pointed to when the registry had this image. That image is older, so it is not an update. */
+  /**
+   * The image ID that the local tag had when the pinned image was found in the registry. The local tag's image is
+   * older, so it does not count as an update.
+   */
   readonly staleTagId?: string;
-  /** Set if a takeover found this image running: what the tag pointed to then. Nobody asked for that image, so it is not an update. */
+  /**
+   * If a takeover found the pinned image running, the image ID that its tag had then. Nobody asked for the tag's image,
+   * so it does not count as an update.
+   */
   readonly adoptedTagId?: string;
 }
 
-/** By service. */
+/** By service, the exact image that it runs. */
 export type ImagePins = Readonly<Record<string, ImagePin>>;
 
 export interface ImageSelection {
-  /** A service without a pin runs what its tag points to after the pull or build. */
+  /** By service, the exact image to run. A service without one runs what its tag points to after the pull or build. */
   readonly pins: ImagePins;
-  /** The pins that replace a deployed image of the same name. They make the deploy an update. */
+  /** The entries of `pins` that replace a deployed image of the same name. They make the deploy an update. */
   readonly updates: ImagePins;
   readonly isRollback: boolean;
   /** The names whose newest image is skipped, because it was rolled back. */
@@ -32,9 +38,11 @@ export interface ImageSelection {
 /** An image that a check found in the registry. */
 export interface RegistryUpdate {
   readonly pin: ImagePin;
-  /** The ID of the image that was deployed at the time. The finding is outdated once another one is. */
+  /**
+   * The ID of the image that was deployed at the time of the check. The update is outdated once another is deployed.
+   */
   readonly replaces: string;
-  /** The ID of the image that was being deployed at the time, which it replaces too. */
+  /** The ID of an image whose deploy was under way at the time of the check. The update replaces that image too. */
   readonly follows?: string;
   readonly foundAtMs: number;
   /** Set if `reconcile --check-images` asked for its deploy, which then needs no schedule. */

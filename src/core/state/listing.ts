@@ -15,7 +15,10 @@ export interface Listing {
   readonly entries: readonly TreeEntry[];
   /** Tree IDs by folder path. The root's path is empty. */
   readonly trees: ReadonlyMap<string, string>;
-  /** If submodules were replaced by their files: the commit as git has it, and their commits by path. */
+  /**
+   * Set if submodules were replaced by their files. `own` lists the commit as git has it, and `pins` has the commit of
+   * each submodule by its path.
+   */
   readonly own?: Listing;
   readonly pins?: ReadonlyMap<string, string>;
 }
@@ -25,7 +28,10 @@ export const MAX_LISTING_ENTRIES = 200_000;
 
 const entriesByPath = new WeakMap<Listing, ReadonlyMap<string, readonly TreeEntry[]>>();
 
-/** Every stack looks some paths up, so a search of all entries would take quadratic time for a fleet. */
+/**
+ * Returns the entries with exactly this path. It uses an index, because every stack looks some paths up, and searching
+ * all entries each time would take quadratic time for a fleet.
+ */
 export function listEntriesAt(listing: Listing, path: string): readonly TreeEntry[] {
   const byPath = entriesByPath.get(listing) ?? Map.groupBy(listing.entries, (entry) => entry.path);
   entriesByPath.set(listing, byPath);

@@ -10,7 +10,7 @@ export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | '
 
 /** The fields that need an inspect call. They are read once per container and again after each event about it. */
 export interface ContainerDetail {
-  /** The name that it was created with. Once that tag has moved, the engine's list shows the image's ID instead. */
+  /** The image name that the container was created with. Once that tag has moved, the engine lists the ID instead. */
   readonly imageName?: string;
   readonly resources: Resources;
   /** The container's aliases, by network name. */

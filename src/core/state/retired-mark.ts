@@ -11,7 +11,7 @@ const REASON = 'dev.windlass.retired.reason';
 const REPLACED_BY = 'dev.windlass.retired.replaced-by';
 const WHILE_DECLARED = 'dev.windlass.retired.while-declared';
 
-/** It does not start with the project's name, so that it is never taken for the project's data. */
+/** Names the marker volume. The name does not start with the project's, so that it is never taken for project data. */
 export const toRetiredVolumeName = (project: string): string => `windlass-retired-${project}`;
 
 export const formatRetiredLabels = ({

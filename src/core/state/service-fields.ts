@@ -1,6 +1,6 @@
-// Reads the settings of a stored service definition that decisions depend on. `fields` cannot serve for that, because
-// it is for display and masks whatever contains a secret value, even a database name in a path. So `exact` keeps those
-// settings unmasked, as a Swarm spec does.
+// Reads the settings of a stored service definition that decisions depend on. The definition's `fields` are for
+// display, and mask whatever contains a secret value, even a database name in a path. So its `exact` map keeps the
+// needed settings unmasked, as a Swarm spec does.
 import { unescapeDollars } from '../compose/project.ts';
 import type { DesiredService } from './desired.ts';
 

@@ -30,8 +30,8 @@ export function listServiceMounts(service: DesiredService): readonly ContainerMo
       const name = service.volumeAt?.[escapeDollars(target ?? '')] ?? '';
       mounts.push({ kind, name, subpath: read('volume.subpath') ?? undefined, ...place });
     } else if (kind === null || source === null || target === null) {
-      // The path is masked, but `service.mounts` has the exact paths of files from git. If several match, all count as
-      // having this mount's access, which errs towards writable and so loses no data.
+      // The path is masked because it may contain a secret, but `service.mounts` has the exact paths of files from git.
+      // If several of them match, all get this mount's access, which errs towards writable and so loses no data.
       const tracked = service.mounts.filter(
         (mount) =>
           mount.kind === 'bind' &&

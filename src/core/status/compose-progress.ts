@@ -6,6 +6,9 @@ const REPEATED_RESOURCE = /^(?:Container (?!\S+ Started$)|Network |Volume )/;
 /** The start of an instruction, as the classic builder and BuildKit print it, and what Windlass itself says about a build. */
 const BUILD_PROGRESS = /^(?:Step \d+\/\d+ : |#\d+ \[[^\]]*\d+\/\d+\] |building |the credential helper )/;
 
-/** What the instructions of a build print is left out. The error of a failed build has its last lines. */
+/**
+ * Whether a line of output should be hidden. The output of a build's instructions is hidden, because the error of a
+ * failed build shows its last lines anyway.
+ */
 export const isRedundantProgress = (step: string, line: string): boolean =>
   step === 'build-images' ? !BUILD_PROGRESS.test(line) : step === 'converge' && REPEATED_RESOURCE.test(line);

@@ -13,7 +13,7 @@ export interface Crash {
 const LOOP_CRASHES = 3;
 export const LOOP_WINDOW_MS = 15 * 60_000;
 const MIN_QUIET_MS = 30_000;
-/** Longer than the heals of these crashes count as persistent drift. */
+/** How long a crash is remembered. This is longer than the time for which its heal counts towards persistent drift. */
 const KEPT_MS = 2 * 60 * 60_000;
 const MAX_KEPT = 100;
 
@@ -22,8 +22,9 @@ export const addCrash = (crashes: readonly Crash[], crash: Crash): readonly Cras
   [...crashes.filter(({ atMs }) => crash.atMs - atMs < KEPT_MS), crash].slice(-MAX_KEPT);
 
 /**
- * Returns when the loop of one instance ends unless it crashes again, or 0 if its last crashes are no loop. It must outlive
- * them clearly, so that a slow loop is one problem and a fast one ends soon.
+ * Returns when the crash loop of one instance ends unless it crashes again, or 0 if its last crashes are no loop. The
+ * instance must run clearly longer than the gaps between those crashes, so that a slow loop is reported as one problem
+ * and a fast one ends soon.
  */
 function findLoopEnd(crashes: readonly Crash[]): number {
   const times = crashes.slice(-LOOP_CRASHES).map(({ atMs }) => atMs);

@@ -7,7 +7,7 @@ import { parseSchedule, validateSchedule } from './schedule.ts';
 export interface DeployWindow {
   /** The cron expression for the times at which the window opens. */
   readonly allow?: string;
-  /** The same for a freeze, which closes all other windows. A window has either this or `allow`. */
+  /** The cron expression for the start of a freeze, which closes all other windows. A window has this or `allow`. */
   readonly deny?: string;
   /** Marks a freeze of fleet.yaml among a stack's windows. */
   readonly isFleetWide?: true;
@@ -93,7 +93,10 @@ const findStart = ({ allow, deny, timezone }: DeployWindow, afterMs: number): nu
     .cron.nextRun(new Date(afterMs))
     ?.getTime() ?? Number.POSITIVE_INFINITY;
 
-/** Returns `atMs` outside the freeze. One that starts every minute is skipped by its whole duration. */
+/**
+ * Returns the end of the freeze that is in effect at `atMs`, or `atMs` if none is. If the freeze started again in the
+ * last minute, the end counts from that start, so that the search does not advance minute by minute.
+ */
 function findFreezeEnd(freeze: DeployWindow, atMs: number): number {
   const firstMs = findStart(freeze, atMs - freeze.durationMs);
   if (firstMs > atMs) return atMs;

@@ -32,7 +32,8 @@ export function computeReconciling(facts: StatusFacts, { reconciling, ready }: R
 
 export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResult): ConditionValue {
   const before = facts.previous.find((entry) => entry.type === 'Stalled');
-  // A stall persists while Ready is carried over or the stack cannot be observed: the operator still has to act.
+  // Stalled stays True while the previous Ready condition is kept or the stack cannot be observed, because the operator
+  // still has to act.
   const isUndecided = facts.outcome.kind === 'unknown' || (!stalled && ready === facts.ready);
   if (isUndecided && before?.status === 'True') return before;
   return stalled
@@ -55,7 +56,7 @@ export function computeHealthy(
   { outcome, health, appliedRevision, previous }: StatusFacts,
   { ready }: RuleResult,
 ): ConditionValue {
-  // The services can be observed while the vault or the source is away.
+  // An unavailable vault or git source does not make the health unknown, because the services can still be observed.
   const isUnobserved = outcome.kind === 'unknown' && ready.reason !== 'Unknown' && ready.reason !== 'SourceUnreachable';
   if (isUnobserved) return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };

@@ -130,7 +130,7 @@ export interface RunRecord {
   readonly hooks?: readonly HookRecord[];
 }
 
-/** Whether the hooks of such a run ran on a copy of the stack, whose logs were removed with it. */
+/** Whether the run's hooks ran on a temporary copy of the stack. Their logs were then removed with that copy. */
 export const runsHooksOnCopy = ({ operation }: Pick<RunRecord, 'operation'>): boolean =>
   operation === 'drill' || operation === 'rehearsal';
 
@@ -146,7 +146,7 @@ export interface HookRecord {
   readonly changed?: readonly string[];
   /** How often the phase was resumed after an interruption. */
   readonly resumes: number;
-  /** The whole sequence, from which the run's statechart is compiled again. Absent in older records. */
+  /** All actions of the phase, from which the run's state diagram is built again. Absent in older records. */
   readonly outline?: readonly ActionOutline[];
   readonly actions: readonly {
     /** Absent in older records. */

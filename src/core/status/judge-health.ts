@@ -1,4 +1,5 @@
-// Judges what runs against the applied version, and decides whether that is an outage. What git holds plays no part.
+// Compares what runs with the last deployed version, and decides whether the stack has an outage. Newer commits in git
+// play no part.
 
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import type { Applied } from '../state/applied.ts';
@@ -9,7 +10,10 @@ import { findProbationEnd } from './probation.ts';
 import { listServiceProblems, type ServiceProblem } from './service-problems.ts';
 import { isStoppedDeliberately } from './stop-grace.ts';
 
-/** What an observation cannot tell about a stack's health. A stack that has been well since its deploy has none. */
+/**
+ * The stored history of a stack's health, which one look at the engine cannot tell. A stack that has been well since
+ * its deploy has no record.
+ */
 export interface HealthRecord {
   /** The recent crashes of its containers, oldest first. */
   readonly crashes?: readonly Crash[] | undefined;
@@ -42,14 +46,14 @@ export interface Outage {
   readonly isCrashLoop?: true | undefined;
   /** What a failing health check printed, redacted. It is kept out of the conditions, which a forge may show. */
   readonly healthCheck?: string | undefined;
-  /** Set once it has outlasted `OUTAGE_DELAY_MS`. */
+  /** Set once the outage has lasted longer than `OUTAGE_DELAY_MS`. */
   readonly hasLasted?: true | undefined;
 }
 
-/** A container that is back at once is no news. */
+/** How long an outage must last to be reported, so that a container that comes back at once raises no alarm. */
 export const OUTAGE_DELAY_MS = 10_000;
 
-/** A new version that fails sooner than this has never worked. */
+/** How long a service must be well after a failed deploy changed it. If it fails sooner, that version never worked. */
 const PROVEN_MS = 30_000;
 /** A node's clock may be behind the controller's. */
 const CLOCK_SKEW_MS = 10_000;
@@ -72,7 +76,7 @@ export interface HealthFacts {
 export interface Verdict {
   readonly health: HealthSummary;
   readonly record: HealthRecord;
-  /** Whether it can change without an event from the engine. */
+  /** Whether the verdict can change with time alone, without an event from the engine. */
   readonly isProvisional: boolean;
 }
 
@@ -84,7 +88,7 @@ export function judgeHealth(facts: HealthFacts): Verdict {
   const problems = listServiceProblems(applied, index, record.crashes ?? [], nowMs);
   const intended = selectWithDependents(applied, problems, facts.isIntended);
   const unintended = problems.filter((problem) => !intended.includes(problem));
-  // The deploy reports these failures itself.
+  // Problems that an unfinished deploy has caused are no outage, because the deploy reports them itself.
   const deployed = selectWithDependents(applied, unintended, (problem) => isCausedByDeploy(problem, record));
   const own = unintended.filter((problem) => !deployed.includes(problem));
   const startingSinceMs = own.some(({ state }) => state === 'starting') ? (record.startingSinceMs ?? nowMs) : undefined;
@@ -140,7 +144,10 @@ function withReplicas(applied: Applied, replicas: HealthRecord['replicas']): App
   return { ...applied, desired: { ...applied.desired, services } };
 }
 
-/** A service that fails while one that it depends on is away has the same cause. */
+/**
+ * Returns the selected problems, and those of the services that depend on a service with such a problem. A service that
+ * fails while its dependency is away has the same cause.
+ */
 function selectWithDependents(
   { desired }: Applied,
   problems: readonly ServiceProblem[],
@@ -156,7 +163,10 @@ function selectWithDependents(
   return problems.filter((problem) => selected.has(problem));
 }
 
-/** A deploy changes its services one by one, and an old container may fail by itself before its turn. */
+/**
+ * Whether an unfinished deploy has caused the problem. The container's start time and exit are checked, because a
+ * deploy changes its services one by one, and an old container may fail by itself before its turn.
+ */
 function isCausedByDeploy({ service, container }: ServiceProblem, { unproven }: HealthRecord): boolean {
   const sinceMs = unproven?.[service]?.sinceMs;
   if (sinceMs === undefined) return false;

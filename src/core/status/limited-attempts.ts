@@ -13,7 +13,10 @@ export const isGateCode = (code: string): code is 'REHEARSAL_FAILED' | 'REHEARSA
 export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): number =>
   code === 'REHEARSAL_FAILED' ? 1 : oneShotAttempts;
 
-/** A post phase has no limit, because it may be all that ends a maintenance mode. */
+/**
+ * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it
+ * may be all that ends a maintenance mode.
+ */
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
   isGateCode(code) ||
   code === 'ONE_SHOT_FAILED' ||

@@ -48,7 +48,10 @@ export type Outcome =
 
 export interface UnreadyDependency {
   readonly provider: string;
-  /** Set if the provider is an earlier copy of the stack. `failure` is why it is not Ready, or '' while it deploys. */
+  /**
+   * Set if the provider is the same stack on a node that is deployed earlier. `failure` is why it is not Ready there,
+   * or '' while it deploys.
+   */
   readonly earlierCopy?: { readonly failure: string };
 }
 
@@ -102,7 +105,10 @@ export interface StatusInput {
   readonly lostData?: string | null;
   readonly verified: RevisionVerification;
   readonly outcome: Outcome;
-  /** The outcome of the applied revision's heal while `outcome` blocks a newer one. It decides Drifted and the requeue time. */
+  /**
+   * The outcome of healing the deployed revision while `outcome` blocks a newer revision. It decides the Drifted
+   * condition and the requeue time.
+   */
   readonly heal?: Outcome | undefined;
   /** The stack's current health, or null if this reconcile did not observe it. */
   readonly health: HealthSummary | null;

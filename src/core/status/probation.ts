@@ -48,7 +48,7 @@ function findRestart(container: ObservedContainer, spec: DesiredService, crashes
   const [last, previous] = crashes.filter(({ instance }) => instance === id).reverse();
   const atMs = Date.parse(detail?.startedAt ?? '') || (last?.atMs ?? 0);
   if (last) return { atMs, intervalMs: last.atMs - (previous?.atMs ?? createdAtMs) };
-  // No crashes are kept from before a deploy succeeded, but the engine has counted them.
+  // No crashes are recorded from before a deploy succeeded, so the engine's restart count is used instead.
   const count = mayBePeriodic(spec) ? 0 : (detail?.restartCount ?? 0);
   return count > 0 ? { atMs, intervalMs: (atMs - createdAtMs) / count } : null;
 }

@@ -9,9 +9,9 @@ export interface Rehearsal {
   readonly outcome: 'passed' | 'failed' | 'inconclusive';
   /** The error code, or an empty string if it passed. */
   readonly code: string;
-  /** Redacted, but it may quote the stack's data. */
+  /** Explains the outcome. Secrets are redacted, but it may quote the stack's data. */
   readonly message: string;
-  /** Where it ended, such as `restore`, `build`, `pre_update`, `settle` or `test`. Null if it passed. */
+  /** The step at which the rehearsal ended, such as `restore`, `build`, `pre_update` or `test`. Null if it passed. */
   readonly step: string | null;
   /** The last log lines of what failed. Like the message, they may quote data. */
   readonly log: readonly string[];
@@ -25,7 +25,9 @@ export interface Rehearsal {
   readonly updateMs: number | null;
   /** How long the database was down on the copy. Only an update with a major upgrade has it. */
   readonly downtimeMs?: number;
-  /** What the real update does or has, and the copy did not. */
+  /**
+   * What the rehearsal did not test: things that the real update does or has, and the stack's temporary copy did not.
+   */
   readonly notExercised: readonly string[];
   /** The tables of declared databases that the update dropped or emptied. Absent if there are none. */
   readonly lostTables?: readonly string[];
@@ -37,7 +39,7 @@ export interface Rehearsal {
 
 export interface RehearsalLimits {
   readonly timeoutMs: number;
-  /** For each container. */
+  /** The memory limit of each container. */
   readonly memoryBytes: number;
 }
 

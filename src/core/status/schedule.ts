@@ -24,7 +24,10 @@ export const isSameSchedule = (left: Schedule, right: Schedule): boolean =>
 
 interface Expression {
   readonly cron: Cron;
-  /** The latest results. No run lies between the two times of each, so `nextMs` also answers every time in between. */
+  /**
+   * Caches the latest results of `nextRunMs`. No run lies between the `afterMs` and `nextMs` of an entry, so `nextMs`
+   * is also the answer for every time in between.
+   */
   readonly spans: { readonly afterMs: number; readonly nextMs: number }[];
 }
 

@@ -17,7 +17,10 @@ import { assessHealth, describeUnexplainedExit, type Health } from './health.ts'
 
 export interface ServiceProblem {
   readonly service: string;
-  /** `starting` needs only time, and `working` is a one-shot that runs. `looping` may be up at this moment. */
+  /**
+   * `starting` needs only time, and `working` is a one-shot that is still running. A `looping` service keeps crashing,
+   * although it may be up at this moment.
+   */
   readonly state: 'starting' | 'working' | 'down' | 'looping';
   readonly message: string;
   /** Absent on Swarm, and if a container is missing. */
@@ -96,7 +99,8 @@ function listSwarmProblems(
     const replicas = listReplicas(swarm, service, nowMs);
     const unready = replicas.filter((replica) => replica.state !== 'running');
     const isBetweenRuns = unready.length > 0 && unready.every(({ failures: [last] }) => last && !hasFailed(last));
-    // On Swarm, the default restart policy alone makes a service a server.
+    // On Swarm, the default restart policy alone marks a service as long-running. So one without ports or a healthcheck
+    // may really be a periodic job.
     const isPeriodic = isServer && spec.ports.length === 0 && !spec.hasHealthcheck;
     if (isPeriodic && isBetweenRuns && state !== 'failed') return loops;
     const isUnplaced = unready.some(({ task: { Status } }) => Status.State === 'pending' && Status.Err);
@@ -106,7 +110,9 @@ function listSwarmProblems(
   return [...problems, ...listUnexplainedExits(health)];
 }
 
-/** The tasks that failed before `sinceMs` did not keep the deploy from settling. */
+/**
+ * Lists the service's failed tasks since `sinceMs`. Earlier failures are ignored, because the deploy settled anyway.
+ */
 function listTaskCrashes(swarm: ObservedSwarm, service: SwarmService, sinceMs: number): readonly Crash[] {
   return listTasksBySlot(swarm, service)
     .filter((task) => hasFailed(task) && Date.parse(task.Status.Timestamp) > sinceMs && hasSpecOf(task, service))

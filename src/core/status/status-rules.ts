@@ -40,7 +40,10 @@ function ruleFor<K extends OutcomeKind>(
 }
 /** Health events normally trigger a reconcile. This delay is the fallback for a missed event. */
 const HEALTH_RECHECK_MS = 5_000;
-/** The end of a backup, rehearsal or job normally triggers a reconcile. The stack may also begin to fail, which ends the wait. */
+/**
+ * How often a stack that waits for a backup, rehearsal or job is checked again. The end of that work normally triggers
+ * a reconcile, but the stack may also begin to fail, which ends the wait.
+ */
 const ACTIVITY_RECHECK_MS = 10_000;
 
 const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';

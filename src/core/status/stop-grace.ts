@@ -21,7 +21,10 @@ export function isStoppedDeliberately({ state, stoppedByHand, exitCode, detail }
   return /^(always|unless-stopped)$/.test(detail.resources.restart) || exitCode === 0 || exitCode === EXIT_SIGTERM;
 }
 
-/** `known` is the previous result. It is needed because the engine does not record when a container was paused. */
+/**
+ * Returns when each deliberately stopped or paused container was stopped. `known` is the previous result, which is
+ * needed because the engine does not record when a container was paused.
+ */
 export function listStopTimes(containers: readonly ObservedContainer[], known: StopTimes, nowMs: number): StopTimes {
   const times: Record<string, number> = {};
   for (const container of containers) {

@@ -1,5 +1,5 @@
-// The one comparison behind every operation on a stack: what its containers mount now against what they will mount.
-// It does not know whether a location holds data, so a finding counts only once someone has looked.
+// Compares what a stack's containers mount now with what they will mount after an operation, to find data at risk.
+// Every operation uses this comparison. It does not know whether a location holds data, so callers must look there.
 import { isWithin } from '../paths.ts';
 import { contains, descend, findPathWithin, isSameLocation, type Location, overlaps } from './location.ts';
 import type { Use } from './uses.ts';
@@ -9,14 +9,14 @@ export interface Finding {
    * - `left-behind`: no service will mount the data.
    * - `replaced`: the service gets other storage, while the data stays mounted somewhere else.
    * - `deleted`: Docker deletes the data with its container.
-   * - `second-writer`: a container outside the operation writes to data that is carried.
+   * - `second-writer`: a container outside the operation writes to data that the operation copies or restores.
    */
   readonly kind: 'left-behind' | 'replaced' | 'deleted' | 'second-writer';
   /** The mount that has the data now. It may be read-only. For `second-writer`, it is the other container's. */
   readonly use: Use;
   /** What the service, or its successor, will find at that target. Null if nothing is mounted there. */
   readonly replacement: Pick<Use, 'service' | 'location'> | null;
-  /** The relative paths below the location that stay mounted or are carried. */
+  /** The relative paths below the location that stay mounted, or that the operation copies or restores elsewhere. */
   readonly except: readonly string[];
 }
 
@@ -27,8 +27,9 @@ export interface Carried {
 }
 
 /**
- * `before` comes from the engine and never from git. `others` are the uses of the running containers that the operation
- * leaves alone. Each location has at most one finding of a kind, which prefers a use that can write.
+ * Compares the mounts `before` and `after` an operation. `before` comes from the engine and never from git. `others`
+ * are the mounts of the running containers that the operation leaves alone. Each location has at most one finding of a
+ * kind, which names a writable mount if there is one.
  */
 export function compareStorage(
   before: readonly Use[],
@@ -82,7 +83,10 @@ function findCopy(location: Location, carried: readonly Carried[]): Location | n
   return null;
 }
 
-/** Lists what the service will find at the target. If the service is gone, a new one with that target continues it. */
+/**
+ * Lists what the service will find at the mount's target. If the service is gone, a new service with the same target
+ * counts as its successor.
+ */
 function listSuccessors(
   { service, target }: Use,
   before: readonly Use[],

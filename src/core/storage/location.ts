@@ -39,7 +39,7 @@ const NETWORK_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/;
 const HOST_RESOURCE =
   /\.sock$|^\/$|^\/(?:dev|proc|sys|run|var\/run|var\/log|lib\/modules|etc\/(?:localtime|timezone|machine-id))(?:\/|$)/;
 
-/** Project folders, removable disks and folders in shared memory hold data, although they may lie below those. */
+/** Project folders, removable disks and folders in shared memory hold data, even if `HOST_RESOURCE` matches them. */
 const DATA_FOLDER = /\/stacks\/[^/]+\/tree(?:\/|$)|^\/(?:run\/media|run\/desktop|dev\/shm)\//;
 
 export const isHostResource = (path: string): boolean => HOST_RESOURCE.test(path) && !DATA_FOLDER.test(path);

@@ -29,7 +29,7 @@ export interface ArchivedPlace {
 export interface KeptPart {
   /** Relative to the place, where '' is all of it. */
   readonly path: string;
-  /** The stack that writes the part, or that brings a better copy of it to the same recovery. */
+  /** The other stack that writes the part, or whose archive in the same recovery has a better version of it. */
   readonly stack: string;
   readonly reason: 'writer' | 'archive';
   /** The paths inside the part that only the restored stack writes, and that are restored all the same. */
@@ -44,7 +44,10 @@ function holds(place: ArchivedPlace, location: Location): boolean {
   return path !== null && place.holds(path);
 }
 
-/** `rivals` are the volumes and folders in the archives of the other stacks that the same recovery restores. */
+/**
+ * Lists the parts of `place` that a restore must leave alone. `rivals` are the volumes and folders in the archives of
+ * the other stacks that the same recovery restores.
+ */
 export function listKeptParts(
   place: ArchivedPlace,
   others: readonly StackMounts[],
@@ -71,7 +74,10 @@ export function listKeptParts(
   return [...new Map([...written, ...superseded].map((part) => [`${part.stack} ${part.path}`, part])).values()];
 }
 
-/** The newer copy counts, unless it is known to be the less complete or the less consistent one. */
+/**
+ * Whether archive `a` has a better version of `part` than `b`. One with a database dump wins. Otherwise the newer one
+ * wins, unless it is known to be less complete or less consistent.
+ */
 function isBetterCopy(a: ArchivedPlace, b: ArchivedPlace, part: Location): boolean {
   const isWriter = ({ writes }: ArchivedPlace): boolean => writes.some((own) => overlaps(own, part));
   const hasDump = (place: ArchivedPlace): boolean => place.hasDump && isSameLocation(place.location, part);

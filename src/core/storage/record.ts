@@ -4,7 +4,7 @@ import { formatLocation, isSameLocation, isUnnamed, type Location } from './loca
 import type { Use } from './uses.ts';
 
 export interface RecordedUse extends Use {
-  /** A deploy has begun that was planned to end this use. */
+  /** Set once a deploy has begun that was planned to remove this mount. */
   readonly isLeaving?: true;
 }
 
@@ -24,12 +24,15 @@ export interface LeftBehind extends Pick<Use, 'service' | 'target' | 'location'>
 export interface StorageRecord {
   /** When the engine showed `uses`. */
   readonly atMs: number;
-  /** They outlive their containers, so that removing one does not hide its data. */
+  /** The stack's mounts. They stay recorded after their containers are removed, so that the data is not forgotten. */
   readonly uses: readonly RecordedUse[];
   readonly leftBehind: readonly LeftBehind[];
   /** The stack has `onDataLeft: allow`, which a prune needs to know after the declaration is gone. */
   readonly allowsDeletion?: true;
-  /** The data whose copies an unfinished deploy has confirmed, and the services that it kept stopped then. */
+  /**
+   * The data that the operator has copied to a new location, as an unfinished deploy has confirmed, and the services
+   * that the deploy kept stopped then.
+   */
   readonly copies?: {
     readonly originals: readonly Location[];
     readonly attemptAtMs: number;
@@ -37,13 +40,13 @@ export interface StorageRecord {
   };
 }
 
-/** An evaluation only reads, so it leaves the write to whoever reports the stack's status. */
+/** A pending change of the record. Evaluating a stack only reads, so the code that reports its status stores this. */
 export interface StorageUpdate {
   readonly before: StorageRecord | null;
   readonly after: StorageRecord;
 }
 
-/** An empty volume that the engine has yet to create, or one that it has. Absent if that is not known. */
+/** Whether the volume that a service gets instead is new and empty, or already exists. Undefined if that is unknown. */
 export type ReplacementState = 'empty' | 'existing' | undefined;
 
 export function describeFinding(

@@ -7,7 +7,7 @@ export interface SharedPlace {
   readonly place: string;
   /** The stacks that mount it, or a folder around it. */
   readonly stacks: readonly string[];
-  /** Those with the closest writable mount around it. It is empty if all only read. */
+  /** The stacks with the closest writable mount around the place. The list is empty if all stacks only read it. */
   readonly owners: readonly string[];
 }
 

@@ -41,11 +41,14 @@ export function listObservedUses(
   const declared = listTaskUses(swarm, project, node).filter(
     (use) => !use.isEphemeral || (live.has(use.container) && !anonymous.some((other) => isSameMount(use, other))),
   );
-  // A container has a volume of this kind only if the service does not name one.
+  // An anonymous volume that a container shows counts only if the Swarm service declares no mount in its place.
   return [...declared, ...anonymous.filter((use) => !declared.some((other) => isSameMount(use, other)))];
 }
 
-/** The mounts of a container never change, even if an observation knows more about them than another. */
+/**
+ * Whether two entries describe one mount. The same container and target are enough, because a container's mounts never
+ * change, even if one observation knows more about them than another.
+ */
 export const isSameMount = (a: Use, b: Use): boolean =>
   a.service === b.service &&
   a.target === b.target &&
@@ -57,7 +60,10 @@ export interface KnownUses {
   readonly absent: readonly RecordedUse[];
 }
 
-/** What a service wrote is still its data after the mount was made read-only. */
+/**
+ * Combines the observed mounts with the recorded ones. A mount that was made read-only still counts as writable,
+ * because what the service wrote there is still its data.
+ */
 export function mergeUses(observed: readonly Use[], recorded: readonly RecordedUse[]): KnownUses {
   const wasWritable = ({ location }: Use): boolean =>
     recorded.some((use) => use.isWritable && isSameLocation(use.location, location));
@@ -69,7 +75,9 @@ export function mergeUses(observed: readonly Use[], recorded: readonly RecordedU
   };
 }
 
-/** The mounts of a stored definition. They stand in where Windlass has neither containers nor a record of them. */
+/**
+ * Lists the mounts of a stored definition. They are used where Windlass has neither containers nor a record of them.
+ */
 export function listDefinedUses({ stack, services }: Desired, index?: ObservedIndex): readonly Use[] {
   const host = { node: getNodeName(stack) };
   const locate = (mount: ContainerMount): readonly Location[] => {
@@ -96,7 +104,8 @@ export function listDefinedUses({ stack, services }: Desired, index?: ObservedIn
 export function listKnownUses(desired: Desired, recorded: readonly Use[] = [], index?: ObservedIndex): readonly Use[] {
   const { observed, absent } = mergeUses(index ? listObservedUses(desired, index) : [], recorded);
   const seen = [...observed, ...absent];
-  // A service that the engine has shown has no further storage, as its other mounts are sockets or memory.
+  // A mount with an unknown path is skipped if the engine has shown the service's mounts. All its storage is then
+  // known, so that mount can only be a socket or memory.
   const shown = [...seen, ...(index ? listProjectContainers(index, desired.project) : [])].map(
     ({ service }) => service,
   );
@@ -106,7 +115,7 @@ export function listKnownUses(desired: Desired, recorded: readonly Use[] = [], i
   return [...seen, ...listDefinedUses(desired, index).filter(isGap)];
 }
 
-/** The writers of other Compose projects on the node. */
+/** Lists the writable mounts of the running containers of other Compose projects on the node. */
 export function listOtherUses({ stack, project }: Stack, index: ObservedIndex): readonly Use[] {
   const others = index.observed.containers.filter(
     (container) => container.project !== '' && container.project !== project && container.state === 'running',

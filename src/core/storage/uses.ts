@@ -8,7 +8,7 @@ import { type Mount, NAMESPACE_LABEL, type ObservedSwarm } from '../swarm/object
 import { getServiceKey, isLive, listStackServices, listTasks } from '../swarm/stack-objects.ts';
 import { cleanPath, isAnonymous, isHostResource, type Location, readBacking } from './location.ts';
 
-/** One mount of one service. */
+/** A use of storage, which is one mount of one service. */
 export interface Use {
   readonly service: string;
   /** The path in the container. */
@@ -125,7 +125,7 @@ export interface ModelContext {
   readonly node: string;
   /** The node's engine. It knows the options of external volumes, and the containers in `volumes_from`. */
   readonly index?: ObservedIndex;
-  /** The uses of the containers that Compose keeps or recreates in place. Only those pass on an anonymous volume. */
+  /** The mounts of the containers that Compose keeps or recreates in place. Only those pass on an anonymous volume. */
   readonly inherited?: readonly Use[];
   /** The targets of `VOLUME` in the service's new image. By default, those of its inherited anonymous volumes. */
   readonly listImageVolumes?: (service: string) => readonly string[] | undefined;
@@ -170,7 +170,10 @@ export function listModelUses(project: ComposeProject, context: ModelContext): r
 const listInherited = (service: string, { inherited = [] }: ModelContext): readonly Use[] =>
   inherited.filter((use) => use.service === service);
 
-/** The mounts that were copied from a container outlive it. */
+/**
+ * Lists the mounts that `volumes_from` takes from an external container. If that container is gone, the service's
+ * current mounts are used, because they outlive it.
+ */
 function listProviderUses(name: string, service: string, context: ModelContext): readonly Use[] {
   const { index, node } = context;
   const provider = index?.observed.containers.find((container) => container.name === name || container.id === name);

@@ -10,7 +10,7 @@ export interface RepositoryLocation {
   readonly segments: readonly string[];
 }
 
-/** No server decodes these characters to a separator or to `..`. */
+/** Matches a path segment that is safe to append to a prefix: no server decodes it to a separator or to `..`. */
 const PLAIN_SEGMENT = /^(?![-~]|(?:\.|%20)+$)(?:[\w.+@~-]|%20)+$/;
 const MAX_URL_LENGTH = 2_048;
 

@@ -23,7 +23,7 @@ export interface UnprovenVolume {
   readonly nodes: readonly SwarmNode[];
 }
 
-/** An external volume has no definition, and so no labels. */
+/** Collects the volume definitions in the services' mounts. An external volume has no labels, and is left out. */
 function listDefinitions(specs: readonly ServiceSpec[]): ReadonlyMap<string, VolumeDefinition> {
   const definitions = new Map<string, VolumeDefinition>();
   for (const mount of specs.flatMap(({ TaskTemplate }) => listVolumeMounts(TaskTemplate))) {
@@ -34,7 +34,7 @@ function listDefinitions(specs: readonly ServiceSpec[]): ReadonlyMap<string, Vol
   return definitions;
 }
 
-/** Either side may hold salted digests in place of its secrets. */
+/** Lists the keys in which two volume definitions differ. Either may hold salted digests in place of its secrets. */
 function listDifferences(a: VolumeDefinition, b: VolumeDefinition, salt: string): readonly string[] {
   const isSameValue = (left: string | undefined, right: string | undefined): boolean =>
     left !== undefined &&

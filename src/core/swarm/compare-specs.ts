@@ -30,7 +30,7 @@ export function compareSpecs({ desired, observed, applied, pin, swarm, salt }: S
     masked === clear || (clear !== undefined && masked === maskValue(salt, clear));
   const changes: FieldChange[] = [];
   for (const path of [...new Set([...wanted.keys(), ...actual.keys()])].sort()) {
-    // `describeFileChanges` compares these.
+    // Configs and secrets are skipped, because `describeFileChanges` compares them.
     if (/^(?:configs|secrets)\./.test(path)) continue;
     const [before, after] = [actual.get(path), wanted.get(path)];
     const isMasked = MASK.test(after ?? '');

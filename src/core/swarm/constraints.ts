@@ -31,7 +31,8 @@ function meetsConstraint(node: SwarmNode, text: string): boolean {
   const constraint = parseConstraint(text);
   if (!constraint) return false;
   const { key, isEqual, value } = constraint;
-  // A subnet is not evaluated. Counting every node errs towards a service that is not pinned.
+  // A constraint on a subnet is not evaluated, and every node meets it. At worst, a service that is tied to one node is
+  // then treated as free to move.
   if (key.toLowerCase() === 'node.ip' && value.includes('/')) return true;
   const actual = readAttribute(node, key);
   return actual !== undefined && (actual.toLowerCase() === value.toLowerCase()) === isEqual;

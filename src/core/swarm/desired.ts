@@ -14,21 +14,21 @@ export interface DesiredSwarmFile {
   readonly kind: SwarmFileKind;
   /** The name in the Compose file. */
   readonly key: string;
-  /** Without content. Unless the file is external, its name changes with its content. */
+  /** The config's or secret's spec, without its content. Unless it is external, its name changes with its content. */
   readonly spec: NamedSpec;
   readonly isExternal: boolean;
   /** The SHA-256 of the content, only for a config that is readable in git. */
   readonly contentDigest?: string;
 }
 
-/** It contains no secrets, so it can be stored. */
+/** The desired services, networks, configs and secrets of a stack. It has no secret values, so it can be stored. */
 export interface DesiredSwarm {
   readonly services: readonly DesiredSwarmService[];
   readonly networks: readonly { readonly spec: NamedSpec; readonly isExternal: boolean }[];
   readonly files: readonly DesiredSwarmFile[];
 }
 
-/** It may contain secrets, so it is kept only in memory. */
+/** The specs and file contents that are sent to the cluster. They may contain secrets, so they stay in memory. */
 export interface SwarmModel {
   /** By the service's name in the Compose file. */
   readonly services: ReadonlyMap<string, ServiceSpec>;

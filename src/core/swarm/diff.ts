@@ -127,7 +127,7 @@ function diffService(context: Context, wanted: DesiredSwarmService, service: Swa
   else diffTasks(context, service, subject);
 }
 
-/** Only its scheduler runs a job again. */
+/** Warns if a scheduled job's last run failed. Windlass repairs nothing, because only the scheduler runs the job. */
 function warnAboutFailedRun({ swarm, index, warnings }: Context, key: string, service: SwarmService): void {
   const failed = listReplicas(swarm, service, index.observed.atMs).find(({ task }) => hasFailed(task));
   if (failed) warnings.push(`the last run of job ${key} failed: ${describeTask(swarm, failed.task)}`);

@@ -8,7 +8,7 @@ const MAX_NAME_LENGTH = 64;
 const DIGEST_LENGTH = 16;
 
 export interface FileIdentity {
-  /** What `docker stack deploy` would call it. */
+  /** The name that `docker stack deploy` would give the config or secret. */
   readonly plainName: string;
   /** Everything besides the content that tells two files apart, such as the namespace and the labels. */
   readonly definition: unknown;

@@ -19,13 +19,13 @@ export interface ServiceFiles extends Required<Pick<ContainerSpec, 'Configs' | '
 
 export interface SwarmFiles {
   readonly files: readonly DesiredSwarmFile[];
-  /** By the name in the cluster. It holds secrets. */
+  /** The content of each config and secret, by its name in the cluster. It includes secret values. */
   readonly contents: ReadonlyMap<string, Uint8Array>;
   /** By the service's name in the Compose file. */
   readonly services: ReadonlyMap<string, ServiceFiles>;
 }
 
-/** The IDs by name. */
+/** The IDs of configs and of secrets, by their names in the cluster. */
 export type FileIds = Readonly<Record<SwarmFileKind, ReadonlyMap<string, string>>>;
 
 export interface FileChange {
@@ -125,7 +125,7 @@ export function keepEqualConfigs(
   });
 }
 
-/** Only warnings, because a hook or an earlier stack may still create them. */
+/** Warns about external configs and secrets that do not exist. A hook or an earlier stack may still create them. */
 export const listMissingFileWarnings = (
   desired: DesiredSwarm | undefined,
   observed: ObservedSwarm,
@@ -177,8 +177,9 @@ function explainReplacement(from: FileUse, to: FileUse, desired: DesiredSwarm, o
 }
 
 /**
- * The files that Windlass created for a stack and that nothing needs. Swarm itself protects only those of current
- * specs, but its rollback returns to the previous spec, and a paused update leaves tasks of older ones.
+ * Lists the configs and secrets that Windlass created for a stack and that nothing needs. Swarm itself protects only
+ * those of current specs, but its rollback returns to the previous spec, and a paused update leaves tasks of older
+ * ones.
  */
 export function listUnusedFiles(
   namespace: string,

@@ -20,7 +20,10 @@ export const toSentUpdate = ({ ID, Version, UpdateStatus }: SwarmService): SentU
   statusStartedAt: UpdateStatus?.StartedAt ?? null,
 });
 
-/** A crash may have kept the update from being sent, and the status is then that of an earlier one. */
+/**
+ * Whether the service's update status belongs to the update in `sent`. A crash may have kept that update from being
+ * sent, and the status is then that of an earlier one.
+ */
 export function hasStatusOf(service: SwarmService, sent: SentUpdate | undefined): boolean {
   return (
     service.ID === sent?.id &&

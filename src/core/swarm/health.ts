@@ -9,11 +9,17 @@ import { isScheduledJob } from './scheduled-jobs.ts';
 import { getMode, getReplicas } from './spec-fields.ts';
 import { findService } from './stack-objects.ts';
 
-/** Swarm starts all services at once, so a server may well fail before its database is up. */
+/**
+ * This many failures in a row count as a crash loop. Fewer are tolerated, because Swarm starts all services at once, so
+ * a server may well fail before its database is up.
+ */
 const CRASH_LOOP_FAILURES = 3;
 
 export interface ServiceHealth {
-  /** `looping` may still end once another service has started. Nothing must interrupt `rolling-back`. */
+  /**
+   * `looping` is a crash loop, which may still end once another service has started. Nothing must interrupt a service
+   * that is `rolling-back`.
+   */
   readonly state: 'healthy' | 'waiting' | 'rolling-back' | 'looping' | 'failed';
   readonly problem: HealthProblem | null;
   readonly role: Role;
@@ -77,7 +83,7 @@ export function assessService(input: ServiceHealthInput): ServiceHealth {
     .sort((a, b) => b.failures.length - a.failures.length);
   const failure = worst?.failures[0];
   const count = `has ${ready} of ${wanted} tasks ${mustComplete ? 'completed' : 'running'}`;
-  // The update's failure action is Swarm's to take.
+  // During an update, a stopped task is not reported as a failure, because Swarm applies the `failure_action` itself.
   if (!isUpdating && !isStuck) {
     const ended = unready.find(({ state }) => state === 'abandoned' || state === 'completed');
     if (ended) return report('failed', classifyFailure(ended.task, mustComplete), 'has stopped', ended.task);
@@ -127,7 +133,7 @@ export function assessSwarmHealth(
       return { state: 'healthy', problem: null, role: 'completed', ready: 0 };
     }
     if (isScheduledJob(input, key)) {
-      // Its runs are the scheduler's, and one that failed must not block the stack until the next.
+      // An outside scheduler runs this job, and a failed run must not block the stack until the next run.
       const role = oneShot === true ? 'completed' : 'running';
       roles[key] = role;
       return { state: 'healthy', problem: null, role, ready: 0 };

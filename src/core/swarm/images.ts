@@ -1,5 +1,6 @@
-// Decides which image each Swarm service runs. The nodes pull for themselves, so a pin is a registry digest, which is
-// also its `id`. A service whose image is in no registry has no pin, and each node runs what its own tag points to.
+// Decides which image each Swarm service runs. The nodes pull for themselves, so a service is pinned to an exact image
+// by its registry digest, which is also the pin's `id`. A service whose image is in no registry is not pinned, and each
+// node runs what its own tag points to.
 import { getRepository, isSameReference } from '../images/pins.ts';
 import type { ImageInput } from '../images/select-images.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
@@ -57,7 +58,10 @@ export const listUnpinnedServices = ({ desired, applied }: ImageInput): readonly
     )
     .map(({ name }) => name);
 
-/** A pin from the stack's time on Compose has an image ID, which a node cannot pull. */
+/**
+ * Returns the recorded image if it has a registry digest and still matches the service's `image`. The pin is rebuilt
+ * from that digest, because one recorded under Compose has a local image ID, which a node cannot pull.
+ */
 const keepIfApplicable = (
   service: DesiredService,
   pin: Pick<ImagePin, 'reference' | 'digest'> | undefined,
@@ -80,7 +84,8 @@ function selectSuccessor(input: ImageInput, service: DesiredService, current: Im
   const isUsable = finding?.replaces === current.id && !rejected.includes(finding.pin.id);
   const found = isUsable ? keepIfApplicable(service, finding.pin) : undefined;
   if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
-    // The hooks of the unfinished update may have migrated data, so only a later finding or a rollback replaces it.
+    // An unfinished update keeps its image, because its hooks may have migrated data. Only an image that was found
+    // later in the registry, or a rollback, replaces it.
     const begun = keepIfApplicable(service, attempt.imageUpdates?.[service.name]);
     const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
     if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;

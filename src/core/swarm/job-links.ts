@@ -1,4 +1,5 @@
-// Lets a Swarm job reach a dependency that is not updated yet, and so lacks a network or alias that the commit gives it.
+// Lets a Swarm job reach a service that it depends on, while that service is not updated yet and so lacks a network or
+// alias that the new commit gives it.
 import { isPredefinedNetwork } from './compare-specs.ts';
 import type { ObservedSwarm, ServiceSpec } from './objects.ts';
 import { listLiveTasks } from './stack-objects.ts';

@@ -32,7 +32,10 @@ const listUsed = (task: TaskSpec | undefined): readonly string[] => listLocation
 const listWritten = (task: TaskSpec | undefined): readonly string[] =>
   listLocations((task?.ContainerSpec?.Mounts ?? []).filter(({ ReadOnly }) => !ReadOnly));
 
-/** The root of a host contains all of its data, and a service that mounts it takes none of that over. */
+/**
+ * Whether `location` contains one of `locations`, or lies in one. The host's root, written as '', never counts, because
+ * it contains all data and a service that mounts it takes none of that over.
+ */
 const overlaps = (locations: readonly string[], location: string): boolean =>
   locations.some(
     (other) => other !== '' && location !== '' && (isWithin(other, location) || isWithin(location, other)),
@@ -48,7 +51,10 @@ export interface Transition {
   readonly removed: readonly string[];
 }
 
-/** These must end before `sent` is sent. They include tasks that are already stopping, or whose node is down. */
+/**
+ * Lists the tasks that must end before the specs in `sent` are sent, because they write data that those services will
+ * open. This includes tasks that are already stopping, or whose node is down.
+ */
 export function listLeavingWriters(
   swarm: ObservedSwarm,
   { project, sent, declared, removed }: Transition,

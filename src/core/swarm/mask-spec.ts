@@ -10,7 +10,7 @@ export interface Masking {
   readonly salt: string;
   /** A string that contains one of these is masked. */
   readonly secretValues: readonly string[];
-  /** Short values, which count only as whole words. */
+  /** Short secret values. A string is masked only if it contains one of them as a whole word. */
   readonly maskedValues: readonly string[];
 }
 

@@ -13,7 +13,10 @@ export interface PausedUpdate {
   readonly key: string;
   readonly service: SwarmService;
   readonly hasOldTasks: boolean;
-  /** False once the attempts are used up, and for a rollback, which is not the deploy's update. */
+  /**
+   * Whether Windlass may continue the update. It may not once the attempts are used up, or if what Swarm paused is a
+   * rollback, which is not the deploy's update.
+   */
   readonly mayContinue: boolean;
   /** When the new tasks will have run long enough to count as stable. It is infinite while one of them does not run. */
   readonly provenAtMs: number;
@@ -43,8 +46,8 @@ export function listPausedUpdates(input: StackInput, attempt: Attempt | null): r
 }
 
 /**
- * The tasks are read directly, because with start-first the replica's state may be that of the old task in the same
- * slot.
+ * Returns when the service's new tasks will have run long enough to count as stable. Each task is read directly,
+ * because with start-first the replica's state may be that of the old task in the same slot.
  */
 function findProofTime(swarm: ObservedSwarm, service: SwarmService, nowMs: number): number {
   const { Monitor } = (service.Spec['UpdateConfig'] ?? {}) as { Monitor?: number };

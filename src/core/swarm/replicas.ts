@@ -25,8 +25,8 @@ export interface Replica {
 }
 
 /**
- * Swarm keeps a task whose node still satisfies a changed placement. A forced update is not compared either, because it
- * changes nothing that git declares.
+ * Serialises a task spec for comparison. The placement is left out, because Swarm keeps a task whose node still
+ * satisfies a changed placement. A forced update is left out too, because it changes nothing that git declares.
  */
 function describeTemplate(template: TaskSpec): string {
   return JSON.stringify(
@@ -96,7 +96,8 @@ function assessSlot({ swarm, service, nowMs, isCurrent }: SlotContext, tasks: re
     const isJob = getMode(service.Spec).endsWith('-job');
     if (task.Status.State === 'complete' && (isJob || condition !== 'any'))
       return { state: 'completed', task, failures: [] };
-    // Swarm shuts a task down and creates its successor in one transaction.
+    // Swarm shuts a task down and creates its successor in one transaction. So a task that is shut down without a
+    // successor has used up the restart attempts.
     const isLast = Boolean(RestartPolicy?.['MaxAttempts']) && task.DesiredState === 'shutdown';
     return replica(condition === 'none' || isLast ? 'abandoned' : 'starting');
   }
@@ -117,7 +118,8 @@ function isDropped(swarm: ObservedSwarm, { Spec }: SwarmService, task: SwarmTask
   const mode = getMode(Spec);
   const isLimited = RestartPolicy?.Condition === 'none' || Boolean(RestartPolicy?.['MaxAttempts']);
   if (!isLimited || mode.endsWith('-job') || task.DesiredState !== 'shutdown') return false;
-  // On another node, the replica would start without its data.
+  // A replica with local data counts as dropped only once its own node is available again, because on another node it
+  // would start without that data.
   const hasLocalData = task.Spec.ContainerSpec.Mounts?.some(
     (mount) =>
       !mount.ReadOnly &&

@@ -4,14 +4,17 @@ import type { DiffInput } from '../diff/context.ts';
 import type { Desired } from '../state/desired.ts';
 import { getMode, getReplicas } from './spec-fields.ts';
 
-/** swarm-cronjob sets its label for a moment, while it resets a job that has several replicas. */
+/**
+ * The fields that a scheduler changes, which are no drift. swarm-cronjob sets the `scaledown` label for a moment, while
+ * it resets a job that has several replicas.
+ */
 const SCHEDULER_FIELDS = /^deploy\.(?:replicas|max_concurrent|labels\.swarm\.cronjob\.scaledown)$/;
 
 export const isSchedulerField = ({ path }: FieldChange): boolean => SCHEDULER_FIELDS.test(path);
 
 /**
- * Whether the service's tasks are a scheduler's: it is declared with no replicas, and Swarm lets a task complete. Tasks
- * that an earlier revision asked for are Windlass's to remove.
+ * Whether an outside scheduler runs the service: it is declared with no replicas, and Swarm lets its tasks complete.
+ * This is false if the deployed revision had replicas, because Windlass must then remove their tasks.
  */
 export function isScheduledJob(
   { desired, applied, isReverting }: Pick<DiffInput, 'desired' | 'applied' | 'isReverting'>,

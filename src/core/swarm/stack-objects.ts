@@ -23,7 +23,7 @@ export const isLive = (task: SwarmTask): boolean =>
 export const isOnReadyNode = (swarm: ObservedSwarm, task: SwarmTask): boolean =>
   swarm.nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'ready');
 
-/** The state of such a task is the last one that its node reported. */
+/** Whether the task's node is down. The task's state is then only the last one that the node reported. */
 export const isOnDownNode = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
   nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'down');
 

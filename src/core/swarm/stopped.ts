@@ -15,7 +15,10 @@ export function withConstraints(spec: ServiceSpec, constraints: readonly string[
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } };
 }
 
-/** The label of a running service is outdated: the service was started without Windlass. */
+/**
+ * Returns the node on which a stopped service last ran, and so has its data. On a running service the label is ignored
+ * as outdated, because the service was started without Windlass.
+ */
 export const getDataNodeId = (spec: ServiceSpec): string | undefined =>
   spec.Mode?.Replicated?.Replicas === 0 ? spec.Labels?.[DATA_NODE_LABEL] : undefined;
 

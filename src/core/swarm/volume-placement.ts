@@ -76,7 +76,7 @@ export interface VolumeUse {
   readonly users: readonly { readonly ID?: string; readonly Spec: ServiceSpec }[];
   /** What each node has under this name, by node ID. A node that could not be asked has no entry. */
   readonly copies: ReadonlyMap<string, 'missing' | 'empty' | 'filled'>;
-  /** The driver options of each copy, by node ID. */
+  /** The driver options of each node's volume of this name, by node ID. */
   readonly driverOpts?: ReadonlyMap<string, Readonly<Record<string, string>>>;
 }
 
@@ -95,7 +95,9 @@ const ambiguous = (volume: string, cause: string, why: string): Fault =>
     data: { volume, cause },
   });
 
-/** Returns VOLUME_AMBIGUOUS instead of a guess. */
+/**
+ * Finds the node that holds a volume's data. If that is uncertain, it returns a VOLUME_AMBIGUOUS error and no guess.
+ */
 export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlacement | Fault {
   const { name, users, copies, driverOpts } = use;
   const findNodes = (tasks: readonly SwarmTask[]): readonly SwarmNode[] =>

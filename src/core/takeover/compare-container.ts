@@ -1,4 +1,5 @@
-// Compares a running container with its successor, field by field. Whatever is removed or replaced is lost.
+// Compares a running container, field by field, with the one that a takeover would create in its place. A setting that
+// is removed or replaced is reported as lost.
 
 import { resolve } from 'node:path';
 import { type ComposeProject, listMounts, listServiceFiles } from '../compose/project.ts';
@@ -46,7 +47,7 @@ export function compareContainer(
     before.set('image', `${imageName} (${formatImage({ id: container.imageId, digest: null })})`);
   before.set('container_name', container.name);
   after.set('container_name', service.containerName ?? `${container.project}-${service.name}-${container.number}`);
-  // Every container can be reached by these names.
+  // Aliases that equal the container's or the service's name are ignored, because every container has them.
   for (const fields of [before, after])
     for (const [key, alias] of fields)
       if (key.includes(`.aliases${ITEM_SEPARATOR}`) && [container.name, service.name].includes(alias))
@@ -74,7 +75,10 @@ function addResources(fields: Map<string, string>, { restart, memoryBytes, nanoC
   if (nanoCpus > 0) fields.set('cpus', String(Math.round(nanoCpus / 1e6) / 1e3));
 }
 
-/** No redaction knows the values of a running container, so free text is shown only if it is recognizably a setting. */
+/**
+ * Masks the values of a changed field that may be secrets. Windlass does not know the secrets of a container that it
+ * did not create, so an old value is shown only if it is recognizably a plain setting.
+ */
 function maskField({ fields }: DesiredService, { path, before, after }: FieldChange): FieldChange {
   const isSecret = Object.entries(fields).some(
     ([key, value]) => (key === path || key.startsWith(`${path}.`)) && displayField(key, value, fields) === HIDDEN,

@@ -5,12 +5,15 @@ import { encodeToken, replaceTokens } from '../render/secrets/token.ts';
 import { listLeaves } from './written-values.ts';
 
 export interface Template {
-  /** As written in a Compose file. */
+  /** A value as it is written in a Compose file, with its variables. */
   readonly text: string;
   readonly lookup: Lookup;
-  /** What it may have become in the container. */
+  /** The values in the running container that `text` may have been interpolated to. */
   readonly candidates: readonly string[];
-  /** Set if the engine does not keep the spelling. Such a template never overrules a variable that has a value. */
+  /**
+   * Brings equal values to one spelling. It is set if the engine does not keep the written spelling, and such a
+   * template never overrules a variable that already has a value.
+   */
   readonly normalize?: (text: string) => string;
 }
 
@@ -20,8 +23,8 @@ const NOT_EMPTY = '\ufdd2';
 const BUILT_IN: ReadonlySet<string> = new Set(['PWD', 'HOME', 'COMPOSE_PROJECT_NAME']);
 
 /**
- * Returns the values with which the templates give what runs, by the name of a variable or the token of a secret that
- * `secrets` lacks. A value that the containers do not determine is left out.
+ * Returns the values that make the templates match the running containers. A key is the name of a variable, or the
+ * token of a secret that `secrets` lacks. A value that the containers do not determine is left out.
  */
 export function inferValues(templates: readonly Template[], secrets: ReadonlyMap<string, string>): Map<string, string> {
   const found = new Map<string, string>();
@@ -35,7 +38,8 @@ export function inferValues(templates: readonly Template[], secrets: ReadonlyMap
   const { exact = [], normalized = [] } = Object.groupBy(templates, ({ normalize }) =>
     normalize ? 'normalized' : 'exact',
   );
-  // A variable that has a value is suspected last. Each round is repeated, because one value can settle another.
+  // The first two rounds infer only unset variables, and the last two also question those that have a value. Each kind
+  // of round runs twice, because one inferred value can settle another.
   for (const suspectsAll of [false, false, true, true])
     for (const template of suspectsAll ? exact : [...exact, ...normalized]) {
       if (
@@ -82,7 +86,10 @@ export function listOpenVariables(
   return [...open].sort();
 }
 
-/** `parts` are literal texts with the names between them. Null unless there is exactly one way to split the text. */
+/**
+ * Matches `text` against `parts`, which alternate between literal texts and variable names, and returns the value of
+ * each variable. Returns null unless there is exactly one way to split the text.
+ */
 function match(parts: readonly string[], text: string): ReadonlyMap<string, string> | null {
   const [prefix = '', suffix = ''] = [parts[0], parts.at(-1)];
   if (text.length < prefix.length + suffix.length || !text.startsWith(prefix) || !text.endsWith(suffix)) return null;

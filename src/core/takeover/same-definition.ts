@@ -16,7 +16,7 @@ export function hasSameDefinition(
   const relabeled = mapField(model, 'services', (services) =>
     mapField(services, container.service, (service) => withLabelsOf(container, service)),
   );
-  // Compose takes the first container of each service, so that one must come last.
+  // Compose uses the ID of each service's first container. The order is reversed, because a Map keeps the last entry.
   const ids = new Map(
     containers.toSorted((a, b) => (a.name < b.name ? 1 : -1)).map(({ service, id }) => [service, id]),
   );

@@ -16,7 +16,7 @@ export interface NetworkSetting {
   readonly ipv6_address?: string | undefined;
 }
 
-/** It may hold secrets, so it is never stored or printed. */
+/** A container's settings under their Compose keys. They may hold secrets, so they are never stored or printed. */
 export interface ContainerSettings {
   readonly image?: string | undefined;
   readonly command?: readonly string[] | null | undefined;
@@ -71,7 +71,9 @@ export function readServiceSettings(project: ComposeProject, name: string): Cont
   };
 }
 
-/** A list whose order means nothing has one field for each item, whose key is the path, this character and the item. */
+/**
+ * Separates the path from the item in a key of `flattenSettings`. An unordered list gets one such key for each item.
+ */
 export const ITEM_SEPARATOR = '\0';
 
 /** The labels with which Docker and the tools that deploy to it mark their own work. */
@@ -83,7 +85,7 @@ export function formatPort({ host_ip: address, published, target, protocol }: Po
   return [...host, target].join(':') + (protocol && protocol !== 'tcp' ? `/${protocol}` : '');
 }
 
-/** Settings that mean the same get the same fields. */
+/** Flattens the settings to `path → value`, so that settings that mean the same get the same fields. */
 export function flattenSettings(settings: ContainerSettings): Map<string, string> {
   const fields = new Map<string, string>();
   const addItems = (path: string, items: readonly string[] = []): void => {

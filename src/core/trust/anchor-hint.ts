@@ -2,7 +2,7 @@
 import { parseDocument } from '../spec/yaml.ts';
 import { decodeUtf8 } from './policy/policy-file.ts';
 
-/** The hint authorises nothing: a controller trusts only the anchor in its own configuration. */
+/** The contents of `trust/anchor.yaml`. They authorise nothing: a controller trusts only its own configuration. */
 export interface AnchorHint {
   readonly fleet: string;
   /** The full ref name, such as `refs/heads/main`. */

@@ -1,4 +1,4 @@
-// Locates a statement in git history.
+// Locates a statement in git history. A statement is a signed commit or tag about a request or a policy version.
 import { readGitObject } from './signature/git-object.ts';
 import type { RawGitObject } from './signature/verify-signature.ts';
 

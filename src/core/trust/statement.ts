@@ -89,7 +89,8 @@ const INVISIBLE_CHARACTER = /(?![\t\n])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignor
 
 const MAX_STATEMENT_BYTES = 1024 * 1024;
 /**
- * This limit is lower because controllers read policy statements before deploying, and anyone can push many of them.
+ * Statements that sign a policy have a lower size limit, because controllers read them before deploying, and anyone can
+ * push many of them.
  */
 const MAX_POLICY_STATEMENT_BYTES = 64 * 1024;
 /** These patterns match anything that resembles a Windlass trailer, even if quoted, indented or in another case. */

@@ -1,4 +1,5 @@
-// Logs progress without a terminal: a line per finished cell and per note, and a periodic list of running cells.
+// Logs progress without a terminal: a line for each note and for each step that ends on a target, and a periodic list
+// of the running steps.
 import { type Clock, every, systemClock, type Timer } from '../clock.ts';
 import { duration, oneLine } from '../display.ts';
 import { CancelledError } from '../fan-out.ts';
@@ -8,7 +9,7 @@ export interface LineOptions {
   /** Receives each line without a trailing newline. */
   readonly write: (line: string) => void;
   readonly clock?: Clock;
-  /** How often to list the running cells. The default is 10 s. */
+  /** How often to list the running steps. The default is 10 s. */
   readonly heartbeatMs?: number;
   /** Omits the steps that neither executed nor failed. */
   readonly hideIdleSteps?: boolean;

@@ -7,7 +7,9 @@ import { documentHeader, strict } from './common.ts';
 import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
-/** A backup turns `auto` into `none` if the service's data holds still, and into `stop` if it does not. */
+/**
+ * A backup turns `auto` into `none` if the service's data does not change while it is read, and otherwise into `stop`.
+ */
 export type QuiesceSetting = Quiesce | 'auto';
 
 export const Backup = Type.Object(

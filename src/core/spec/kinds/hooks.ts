@@ -302,7 +302,7 @@ export function checkHookCommand(command: string | readonly string[] | undefined
   }
 }
 
-/** A templated URL can only be validated after rendering. */
+/** Whether the URL contains template syntax. Such a URL can only be validated after rendering. */
 export const hasTemplate = (url: string): boolean => /\{[{%]/.test(url);
 
 /** Returns why a URL is invalid, or null if it is valid. */

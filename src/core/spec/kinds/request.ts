@@ -303,7 +303,10 @@ export const getRequestTarget = ({ stack, target, node }: Pick<Move, 'stack' | '
 export const getRecoverTarget = ({ rename = {}, node }: Pick<Recover, 'rename' | 'node'>, stack: string): string =>
   placeOnNode(Object.hasOwn(rename, stack) ? rename[stack]! : stack, node);
 
-/** A stack that is recovered onto another node under its own name takes the place of the old copy. */
+/**
+ * Lists the stacks that are recovered onto another node under their own name. Each recovered stack takes the place of
+ * the listed stack on the old node.
+ */
 export function listReplacedStacks(request: Pick<Recover, 'stacks' | 'rename' | 'node'>): readonly string[] {
   return request.stacks.filter((stack) => {
     const target = getRecoverTarget(request, stack);

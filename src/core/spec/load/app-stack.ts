@@ -131,7 +131,10 @@ export function buildAppStack(
   return { ...declaration, stack, diagnostics };
 }
 
-/** The stack's values win over the inherited ones, and those over the app's defaults. Inherited variables that the app does not declare are left out. */
+/**
+ * Resolves the app's variables. The stack's values win over those from fleet.yaml, which win over the app's defaults.
+ * Variables from fleet.yaml that the app does not declare are left out.
+ */
 function resolveVars(
   appName: string,
   spec: AppSpec,

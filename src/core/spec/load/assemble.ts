@@ -83,7 +83,7 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
     commit: ctx.input.listing.commit,
     stacks,
     broken,
-    // Each copy of a declaration reports the same problem.
+    // A stack that runs on several nodes reports the same problem once for each node, so duplicates are dropped.
     diagnostics: sortDiagnostics([...new Map(ctx.diagnostics.map((item) => [JSON.stringify(item), item])).values()]),
     layers: orderStacks(stacks).layers,
   };
@@ -101,7 +101,10 @@ const listEdges = (stack: LoadedStack): Edge[] => [
   ...(stack.previousCopy ? [{ provider: stack.previousCopy, path: ['nodes'] }] : []),
 ];
 
-/** One entry of `dependsOn` can stand for several copies, which shifts the indexes of those after it. */
+/**
+ * Returns the key path of a dependency in the Stack document. One entry of `dependsOn` expands to several dependencies
+ * if that stack runs on several nodes, so the index in `path` may differ from the written one.
+ */
 function findEdgePath({ provider, path }: Edge, written: readonly string[]): Path {
   if (path[0] !== 'dependsOn') return path;
   const index = written.indexOf(written.includes(provider) ? provider : getProjectName(provider));

@@ -3,7 +3,7 @@ import { readAppBackup } from '../../render/app/render-app.ts';
 import type { Fleet } from '../kinds/fleet.ts';
 import type { LoadedStack } from '../loaded.ts';
 
-/** A stack with a schedule of its own inherits nothing, so a new default never removes the archives that it has kept. */
+/** A stack with its own schedule inherits nothing, so a new default never removes the archives that it has kept. */
 export function withBackupDefaults(stack: LoadedStack, fleet: Fleet | null): LoadedStack {
   const defaults = fleet?.defaults?.backup;
   if (!defaults) return stack;

@@ -1,6 +1,6 @@
-// Validates a declaration, unless an earlier load has validated the same input.
-// A stack that a commit leaves unchanged keeps its object. Snapshots then share their memory, and the controller sees at
-// once which stacks changed.
+// Validates a declared stack, unless an earlier load has validated the same input. A stack that a commit leaves
+// unchanged keeps its `LoadedStack` object. Loaded commits then share their memory, and the controller sees at once
+// which stacks changed.
 import type { LoadedStack } from '../loaded.ts';
 import { buildAppStack } from './app-stack.ts';
 import type { Apps } from './apps.ts';
@@ -14,7 +14,7 @@ import type { StackLinks, StackReferences } from './stack-references.ts';
 interface CachedCandidate {
   readonly input: unknown;
   readonly candidate: Candidate;
-  /** The objects of the stack that snapshots still hold. */
+  /** The `LoadedStack` objects that were built for this stack and that loaded commits may still hold. */
   readonly versions: readonly WeakRef<LoadedStack>[];
 }
 
@@ -28,7 +28,8 @@ export function getCandidate(
   const links = references.link(declaration);
   const previousCopy = references.copies.get(name)?.find((_, index, all) => all[index + 1] === name);
   const app = project ? undefined : document?.value?.app;
-  // This must list everything that the builders read. Documents, projects and apps are cached, so they compare fast.
+  // The cached result is reused while `input` is unchanged, so it must list everything that `buildCandidate` reads.
+  // Documents, projects and apps are cached objects, so they compare fast.
   const input = [
     declaration,
     links,
@@ -41,7 +42,8 @@ export function getCandidate(
   const cached = ctx.getCached<CachedCandidate>(key);
   if (cached && isSame(cached.input, input)) return cached.candidate;
   const built = buildCandidate(ctx, apps, declaration, links, previousCopy);
-  // Most edits of fleet.yaml change few stacks, and an older commit may have been loaded in between.
+  // An earlier object with the same content is reused. Most edits of fleet.yaml change few stacks, and all earlier
+  // versions are searched because an older commit may have been loaded in between.
   const earlier = (cached?.versions ?? []).flatMap((version) => version.deref() ?? []);
   const stack = earlier.find((version) => isSame(version, built.stack)) ?? built.stack;
   const versions = [...new Set(stack ? [stack, ...earlier] : earlier)].map((version) => new WeakRef(version));
@@ -75,7 +77,10 @@ function buildCandidate(
 const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 
-/** Compares arrays and plain objects by content, and all else by identity. Digests depend on the order of keys. */
+/**
+ * Compares arrays and plain objects by content, and all else by identity. The order of keys counts, because digests
+ * depend on it.
+ */
 function isSame(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => isSame(item, b[at]));

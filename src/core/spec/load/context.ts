@@ -39,11 +39,11 @@ export class LoadContext {
   readonly input: LoadInput;
   /** The fleet's own files. Stacks, apps and requests are looked for only here. */
   readonly tree: Tree;
-  /** Also has the files of submodules. */
+  /** Like `tree`, but with the files of submodules too. */
   readonly projectTree: Tree;
   /** The diagnostics that concern the whole fleet rather than one stack. */
   readonly diagnostics: Diagnostic[] = [];
-  /** Compose files that have the path of a Stack document. */
+  /** The files that are named like a Stack document, such as `stacks/NAME.yaml`, but turned out to be Compose files. */
   readonly composeFilesAtStackPaths = new Set<string>();
   fleet: Document<'Fleet'> | null = null;
   readonly #inheritedVars = new Map<string, readonly Variables[]>();
@@ -98,7 +98,7 @@ export class LoadContext {
     return this.#cache.get(key) as T | undefined;
   }
 
-  /** A file that could not be read is requested again by the next load. */
+  /** Caches `value` unless one of its files could not be read, so that the next load tries that file again. */
   cacheIfReadable(key: string, value: unknown, diagnostics: readonly Diagnostic[]): void {
     if (!diagnostics.some(({ code }) => code === 'TEXT_UNREADABLE')) this.#cache.set(key, value);
   }

@@ -47,7 +47,10 @@ export function* readDeclaration(ctx: LoadContext, site: Site): Reading<Declarat
   return copies;
 }
 
-/** The project is read for each node, because a node's variables can select its files, profiles and name. */
+/**
+ * Reads the stack's declaration for one of its nodes. The Compose project is read anew for each node, because a node's
+ * variables can select its files, profiles and name.
+ */
 function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Reading<Declaration[]> {
   const { document, defaultName } = site;
   const spec = document?.value;

@@ -86,7 +86,8 @@ function defaultRootName({ fleet, input }: LoadContext): string {
 
 function isComposeFile(ctx: LoadContext, { text }: Document<'Stack'>, name: string): boolean {
   if (text === null || text.includes('windlass/v') || !/^(?:services|include)\s*:/m.test(text)) return false;
-  // If it has replaced the document of a deployed app, skipping it would prune that stack.
+  // A Compose file that has replaced the Stack document of a deployed app is still treated as that document. Skipping
+  // the file would prune the stack.
   const isApp = (directory: string): boolean =>
     directory.startsWith('apps/') && (!ctx.tree.hasFolder(directory) || !!ctx.tree.entry(`${directory}/app.yaml`));
   return !ctx.input.deployed?.some((stack) => getProjectName(stack.name) === name && isApp(stack.directory));

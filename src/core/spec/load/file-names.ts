@@ -14,7 +14,7 @@ export const OVERRIDE_FILES = [
 
 export const STACK_NAME = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 
-/** The name may be invalid, and an `@` in it must not be taken for a node. */
+/** Builds a stack ID from a name that may be invalid. An `@` in the name is replaced, so that it names no node. */
 export const toStackId = (name: string, node: string): string => formatStackId(name.replaceAll('@', '?'), node);
 
 export const findTracked = (tree: Tree, folder: string, names: readonly string[]): string[] =>

@@ -27,7 +27,8 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
       ? 'list its Compose file under `files` in a stack.yaml outside it'
       : 'commit its files as a regular folder of this repository';
   const projects = declarations.flatMap(({ project }) => project ?? []);
-  // The submodule was read for another stack of the same folder, so it hides nothing: the stack was renamed or removed.
+  // If the submodule was read for another stack of the same folder, it hides nothing. The deployed stack was then
+  // renamed or removed.
   const isReplaced = ({ directory }: DeployedStack, path: string): boolean =>
     projects.some(({ layout, submodules }) => layout.directory === directory && submodules?.[path]);
   const isUsed = (path: string): boolean =>

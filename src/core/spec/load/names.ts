@@ -81,7 +81,10 @@ export function* keepDeployedNames(ctx: LoadContext, found: readonly Declaration
   return { declarations, aliases, changedNameRecords };
 }
 
-/** `all` holds the declarations of one node. Returns a project name. */
+/**
+ * Returns the project name under which the declared stack is or was deployed, if any. `all` holds the declarations of
+ * its node.
+ */
 function findDeployedName(
   ctx: LoadContext,
   all: readonly Declaration[],

@@ -1,4 +1,4 @@
-// The settings that app stacks and plain Compose stacks share.
+// Resolves and checks the settings that app stacks and plain Compose stacks share.
 
 import { createHash } from 'node:crypto';
 import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
@@ -13,7 +13,7 @@ import type { Checked } from '../validate/check-document.ts';
 import { checkSchedule, listScheduleProblems } from '../validate/check-schedule.ts';
 import type { Path } from '../yaml.ts';
 
-/** Raise this when the same input is read differently. */
+/** Part of every stack's `sourceDigest`. Raise it when the loader starts to read the same input differently. */
 const DIGEST_VERSION = 1;
 
 export type StackSettings = Pick<
@@ -53,7 +53,8 @@ export function resolveSettings(
   const setting = <K extends keyof NonNullable<Fleet['defaults']>>(key: K) => doc?.[key] ?? defaults[key];
   const timeout = setting('timeout');
   const imageSchedule = setting('imageUpdates')?.schedule;
-  // A stack that only changes the schedule must not start to deploy in a fleet that notifies.
+  // `mode` is inherited separately from `schedule`. A stack that only changes the schedule must not start to deploy new
+  // images if the fleet's default is to notify.
   const imageMode = doc?.imageUpdates?.mode ?? defaults.imageUpdates?.mode;
   return {
     ports: doc?.ports ?? {},
@@ -176,7 +177,10 @@ export function digestSource(parts: readonly unknown[]): string {
 /** A port in the short syntax that names an address other than "all". */
 const HOST_ADDRESS = /^(?!0\.0\.0\.0:|\[::\]:)[^/]*[.\]][^/]*:/;
 
-/** The defaults of fleet.yaml are not checked, because they serve the fleet's Compose stacks too. */
+/**
+ * Rejects the settings of a Stack document that cannot work on Swarm. The defaults of fleet.yaml are not checked,
+ * because they serve the fleet's Compose stacks too.
+ */
 function checkSwarmSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
   const refuse = (path: Path, summary: string, help: string): void => {

@@ -104,7 +104,10 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
   }
 }
 
-/** `leftOut` only silences a warning. If it removed a stack, a mistaken entry would uninstall that stack. */
+/**
+ * Warns about stacks whose Compose file is listed under `leftOut` in fleet.yaml. They stay stacks, because otherwise a
+ * mistaken entry would uninstall one.
+ */
 export function reportDeclaredLeftOut(ctx: LoadContext, declarations: readonly Declaration[]): void {
   for (const { name, project } of declarations) {
     const [file] = project?.layout.files ?? [];

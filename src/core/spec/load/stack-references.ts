@@ -18,7 +18,7 @@ export interface StackLinks {
 const isGlob = (text: string): boolean => /[*?]/.test(text);
 
 export class StackReferences {
-  /** The IDs of all copies, for each stack of a declaration that has several. */
+  /** For each stack that is declared on several nodes, maps its ID to the IDs that it has on all of those nodes. */
   readonly copies = new Map<string, readonly string[]>();
   readonly #ctx: LoadContext;
   /** Maps each ID and alias to an ID. */
@@ -85,7 +85,10 @@ export class StackReferences {
     return others.some((id) => !this.copies.get(first)?.includes(id));
   }
 
-  /** A group gives access to its secrets, so a bare name never covers two different stacks. */
+  /**
+   * Finds the stack's group in fleet.yaml. A group gives access to its secrets, so a member without `@NODE` that
+   * matches two different stacks is an error.
+   */
   #findGroup(id: string, diagnostics: Diagnostic[]): string | null {
     const { fleet } = this.#ctx;
     if (!fleet?.value) return null;

@@ -29,7 +29,8 @@ export function claimDeployedStacks(ctx: LoadContext, declarations: readonly Dec
 
 function couldBe({ projectName, project, node }: Declaration, stack: DeployedStack): boolean {
   if (getProjectName(stack.name) === projectName) return true;
-  // The variables of another node may have given the project another name. A clone only shares the directory.
+  // A stack in the same directory may match under another name, because another node's variables may have named the
+  // project differently. A stack from an archive, such as a clone, only shares the directory.
   const isElsewhere = node !== LOCAL_NODE || getNodeName(stack.name) !== LOCAL_NODE;
   return isElsewhere && !stack.isFromArchive && stack.directory === project?.layout.directory;
 }

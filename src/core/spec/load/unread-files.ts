@@ -12,9 +12,12 @@ import { wholeFile } from './diagnostics.ts';
 import { findComposeFile } from './file-names.ts';
 import { COMPOSE_LIKE, isLeftOut } from './skipped.ts';
 
-/** A repository may hold thousands of YAML files of other tools. Those with a telling name are read first. */
+/**
+ * Limits how many YAML files are inspected, because a repository may hold thousands for other tools. Files whose names
+ * suggest a Windlass document are read first.
+ */
 const MAX_FILES = 1_000;
-/** The texts of a batch are in memory together. */
+/** The number of files that are read at once. It is small because their texts are in memory together. */
 const BATCH_FILES = 50;
 const YAML_FILE = /\.ya?ml$/i;
 const JOB_NAME = /(?:^|[._/-])jobs?[._/-]/i;
@@ -106,7 +109,9 @@ function listCandidates(ctx: LoadContext, declarations: readonly Declaration[]):
   return [...paths.filter(isTelling), ...paths.filter((path) => !isTelling(path))].slice(0, MAX_FILES);
 }
 
-/** The warning about a skipped project, or its exclusion, also covers the documents beside it. */
+/**
+ * Whether a file needs no warning, because it or the project beside it is left out, excluded or reported as skipped.
+ */
 function isLeftOutWithProject(ctx: LoadContext, path: string): boolean {
   const folder = dirname(path);
   const project = findComposeFile(ctx.tree, folder) ?? join(folder, 'compose.yaml');
@@ -119,7 +124,7 @@ function isLeftOutWithProject(ctx: LoadContext, path: string): boolean {
   );
 }
 
-/** Returns '' for a file of another tool. */
+/** Returns the kind of Windlass document that the file seems to be, or '' for a file of another tool. */
 function* readKind(ctx: LoadContext, path: string): Reading<string> {
   if (ctx.tree.entry(path)?.mode === '120000') return path.endsWith(JOB_SUFFIX) ? 'Job' : '';
   const key = `kind ${path} ${ctx.tree.identity(path)}`;

@@ -19,7 +19,10 @@ export function* findUnrecordedName(
   return names.find((name) => restored.includes(formatStackId(name, node)));
 }
 
-/** Loading must not wait for another node, so there the project folder stands in for the containers. */
+/**
+ * Lists the project names that Windlass has deployed on a node. Loading must not wait for a remote node, so there it
+ * looks for project folders in the state directory instead of asking for containers.
+ */
 function* listManagedProjects(node: string, names: readonly string[]): Reading<string[]> {
   if (node === LOCAL_NODE) {
     const answer = yield* readText({ kind: 'managed-projects' });

@@ -60,7 +60,7 @@ const MISMATCH_KEYWORDS: ReadonlySet<string> = new Set(['type', 'required', 'con
  * reports an `anyOf` after the errors inside it, so nested ones are reduced first.
  */
 export function reduceAnyOfErrors(errors: readonly ErrorObject[]): readonly ErrorObject[] {
-  // `via` is the error's schema path or, once it is reduced, the path of its `anyOf`.
+  // `via` is the error's schema path. Once the error has been kept for an `anyOf`, it is the path of that `anyOf`.
   let remaining: { readonly error: ErrorObject; readonly via: string }[] = [];
   for (const error of errors) {
     if (error.keyword !== 'anyOf') {
@@ -98,7 +98,7 @@ export function reduceAnyOfErrors(errors: readonly ErrorObject[]): readonly Erro
   return remaining.map((entry) => entry.error);
 }
 
-/** If an action has exactly one verb, its type is clear and the errors must be in its content. */
+/** Whether a hook action has exactly one key that names its type, such as `job`. Its errors are then in its content. */
 function hasSingleVerb(choice: ErrorObject): boolean {
   const { data } = choice;
   if (typeof data !== 'object' || data === null || Array.isArray(data)) return false;

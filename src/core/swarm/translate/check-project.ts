@@ -42,13 +42,19 @@ function checkKeys(value: unknown, rule: KeyRule | undefined, path: Path): KeyFi
   });
 }
 
-/** Compose derives `depends_on` from keys such as `links`, and Swarm's own address for a port is 0.0.0.0. */
+/**
+ * Whether an ignored key needs no warning: a `depends_on` that Compose derived from keys such as `links`, or a port on
+ * 0.0.0.0, where Swarm publishes it anyway.
+ */
 function isImplied(path: Path, project: ComposeProject, getWritten: GetWritten): boolean {
   if (path.at(-1) === 'depends_on') return getWritten(path) === undefined;
   return getAt(project, path) === '0.0.0.0' && path.at(-1) === 'host_ip';
 }
 
-/** Windlass stores these sections as they are, because it compares and evaluates them without opening secrets. */
+/**
+ * Rejects secret references in networks and in `deploy.placement`. Windlass stores those sections unmasked, because it
+ * compares and evaluates them without resolving secrets.
+ */
 function checkSecretReferences(project: ComposeProject): KeyFinding[] {
   const paths = [
     ...Object.keys(project.networks ?? {}).map((key) => ['networks', key]),

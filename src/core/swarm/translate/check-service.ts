@@ -60,7 +60,10 @@ export function checkService(
   return findings;
 }
 
-/** Compose's own check of these is switched off, because it also rejects keys that Swarm ignores. */
+/**
+ * Checks that the networks, volumes, configs and secrets of a service are declared. Compose's own check is switched
+ * off, because it also rejects keys that Swarm ignores.
+ */
 function checkReferences(project: ComposeProject, service: ComposeService, report: Report): void {
   const check = (
     section: 'networks' | 'volumes' | 'configs' | 'secrets',

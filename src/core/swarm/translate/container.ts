@@ -4,10 +4,13 @@ import { LABELS } from '../../state/labels.ts';
 import type { ContainerSpec } from '../objects.ts';
 import { compareText, omitEmpty, toNanoseconds, toNonZero, withNamespace } from './values.ts';
 
-/** These make Compose recreate a container. On Swarm they would only restart the tasks of an adopted stack. */
+/**
+ * Labels that Windlass adds to make Compose recreate a container. They are dropped on Swarm, where they would only
+ * restart the tasks of an adopted stack.
+ */
 const COMPOSE_ONLY_LABELS: readonly string[] = [LABELS.content, LABELS.build, LABELS.definition];
 
-/** Without mounts, configs and secrets. `writtenHosts` is `extra_hosts` as the Compose file has it. */
+/** Builds the container spec, without mounts, configs and secrets. `writtenHosts` is `extra_hosts` as written. */
 export function translateContainer(namespace: string, service: ComposeService, writtenHosts: unknown): ContainerSpec {
   const labels = Object.entries<string>(service.labels ?? {}).filter(([name]) => !COMPOSE_ONLY_LABELS.includes(name));
   const { file, registry } = service.credential_spec ?? {};

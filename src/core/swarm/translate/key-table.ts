@@ -64,7 +64,7 @@ const SERVICE: KeyTable = {
   ...accept(`image command entrypoint environment labels hostname user group_add working_dir init tty stdin_open
     read_only stop_signal stop_grace_period dns dns_search dns_opt extra_hosts isolation sysctls ulimits cap_add cap_drop
     oom_score_adj restart scale cpus mem_limit mem_reservation pids_limit`),
-  // Compose has already applied these.
+  // These keys need no translation, because Compose has already applied them in its output.
   ...accept('env_file label_file extends profiles'),
   deploy: DEPLOY,
   volumes: MOUNT,

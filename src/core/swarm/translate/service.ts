@@ -22,7 +22,7 @@ export interface ServiceInputs extends Pick<ContainerSpec, 'Configs' | 'Secrets'
   readonly writtenHosts?: unknown;
 }
 
-/** `project` has passed `checkSwarmProject`. */
+/** Builds the spec of the service named `key`. `project` must have passed `checkSwarmProject`. */
 export function translateService(
   project: ComposeProject,
   namespace: string,

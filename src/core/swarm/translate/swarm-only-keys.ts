@@ -8,7 +8,7 @@ import { isEmpty } from './values.ts';
 /** Windlass applies `update_config` to Compose projects too, and reports `rollback_config` together with it. */
 const DEPLOY_KEYS = ['placement', 'labels', 'endpoint_mode'];
 
-/** For a stack with `runtime: compose`. */
+/** Warns about each key that is meant for Swarm in a stack with `runtime: compose`. */
 export function findSwarmOnlyKeys(project: ComposeProject): KeyFinding[] {
   const paths: Path[] = [];
   for (const [name, { deploy = {} }] of Object.entries(project.services)) {

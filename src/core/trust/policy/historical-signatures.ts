@@ -93,8 +93,8 @@ export function findSuccessorSignatures(
 }
 
 /**
- * Groups signatures by digest and keeps the successors that met the admin threshold of `before`. Only a successor's
- * content shows whether its own admins had to sign too.
+ * Groups signatures by the digest of the policy file that they sign, and keeps the files that met the admin threshold
+ * of `before`. It cannot check whether a file's own admins had to sign too, because that needs the file's content.
  */
 export function findApprovedSuccessors(
   before: PolicyVersion,

@@ -17,7 +17,9 @@ import { loadPolicySigners, type PolicySigners } from './policy-signers.ts';
 
 /** The ledger's copy of the policy version that was last in effect. */
 export interface StoredPolicy {
-  /** The `policySha256` of the anchor at the time. The copy is ignored under a different anchor. */
+  /**
+   * The anchor's `policySha256` when this policy was stored. Under a different anchor, the stored policy is ignored.
+   */
   readonly anchor: string;
   readonly version: number;
   readonly sha256: string;
@@ -52,7 +54,9 @@ export interface PolicyChainInput {
    * falling back to its predecessor would be a rollback.
    */
   readonly refusesExpired?: boolean;
-  /** The commits and tags to search for statements. Objects without one are ignored. */
+  /**
+   * The commits and tags to search for signatures of policy versions. Objects without Windlass trailers are ignored.
+   */
   readonly objects: readonly RawGitObject[];
   readonly now: Date;
 }

@@ -1,4 +1,5 @@
-// Decides whether a request may run now, given its file, its signed statements, the policy and the ledger.
+// Decides whether a request may run now, given its file, the policy, the ledger and its statements. A statement is a
+// signed commit or tag that requests, approves, rejects or withdraws the request.
 
 import { toSafeLine } from '../../escape-text.ts';
 import { getErrorMessage } from '../../fault.ts';
@@ -57,7 +58,9 @@ const EMPTY_EVALUATION: RequestEvaluation = {
   nonces: [],
 };
 
-/** Limits the statements per request. All must be verified on every evaluation, because any may be a rejection. */
+/**
+ * Limits the signed statements per request. Each evaluation must verify all of them, because any may be a rejection.
+ */
 export const MAX_STATEMENTS = 1_000;
 
 /** Limits how many duplicate files a message lists. */
@@ -116,7 +119,7 @@ class Evaluation {
     if (id === null) return this.#refuse('request-path', path);
     if (tip.isRegularBlob !== true) return this.#refuse('request-not-regular', path);
     if (bytes.length > MAX_TEXT_BYTES) return this.#refuse('request-too-large', `${bytes.length} bytes`);
-    // A claimed ID stays used, regardless of later changes to the branch or the file.
+    // Once the controller has claimed a request to run it, its ID stays used, whatever happens to the branch or file.
     if (spent.ids.has(id)) return this.#refuse('request-claimed', id, { isFinal: true, subject: hashFileBytes(bytes) });
     if (tip.descendsFromGenesis !== true) return this.#refuse('tip-not-from-genesis', tip.tip);
     if (tip.descendsFromAccepted !== true) return this.#refuse('history-rewritten', tip.tip);
@@ -280,9 +283,10 @@ class Evaluation {
       nonces.add(nonce);
       if (isCancellation(statement)) return false;
       const ignoreReason = findFirstMatch<StatementRefusalCode>([
-        // Use the signed date: the statement may already have run under another ID, or before the branch was pushed
-        // again. A fast clock can date a used statement after the ledger's creation, so within the clock skew its
-        // position in history decides. This check comes first because the statement may have run under another policy.
+        // A statement signed before the ledger was created may already have run, under another ID or before the branch
+        // was pushed again, so its signed date is checked. A fast clock can date a used statement after the ledger's
+        // creation, so within the clock skew its position in git history decides. This check comes first, because the
+        // statement may have run under another policy.
         [!(isAfterBeginning ? datedMs >= sinceMs : datedMs >= sinceMs + anchor.clockSkewMs), 'predates-ledger'],
         [laterRemoval !== undefined, 'predates-removal'],
         [statement.policy !== policy.sha256, 'other-policy'],

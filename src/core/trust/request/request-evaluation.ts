@@ -37,7 +37,7 @@ export interface ReceivedCancellation {
   readonly rules: PolicyRule[];
 }
 
-/** The IDs, contents and nonces that earlier claims consumed. */
+/** The request IDs, file contents and nonces that are used up, because the controller has claimed them for a run. */
 export interface SpentFacts {
   readonly ids: ReadonlySet<string>;
   /** SHA-256 of request files. */
@@ -58,7 +58,7 @@ export interface EvaluateRequestInput {
   readonly policy: PolicyVersion | null;
   readonly anchor: TrustAnchor;
   readonly spent: SpentFacts;
-  /** Describes the earlier claim of the same content under another ID, if one is known. */
+  /** Describes the run of an identical request file under another ID, if the ledger has one. */
   readonly earlierClaim?: string | undefined;
   /** The paths of identical request files. Statements sign content, not names, so duplicates are ambiguous. */
   readonly duplicates?: readonly string[];
@@ -121,6 +121,6 @@ export interface RequestEvaluation {
   /** The zero-based indexes of the matching policy rules. */
   readonly rules: readonly number[];
   readonly ignored: readonly IgnoredStatement[];
-  /** The nonces that a claim must consume: those of the request and of its counted approvals. */
+  /** The nonces that running the request uses up: those of the requester's signature and of the counted approvals. */
   readonly nonces: readonly string[];
 }

@@ -1,4 +1,5 @@
-// Counts a statement once, although it exists as a commit, as a tag and in the message of a squash commit.
+// Counts a signed statement, such as an approval, only once, although it may exist as a commit, as a tag and in the
+// message of a squash commit.
 import type { Statement, StatementVerification } from '../statement.ts';
 
 /** A verified statement with its ledger facts. */
@@ -14,8 +15,8 @@ export const getCopyKey = ({ principal, type, subject, policy, expiresMs, nonce 
   JSON.stringify([principal, type, subject, policy, expiresMs, nonce]);
 
 /**
- * Merges the copies of each statement, in the order of `verified`. The earliest date stands for all of them, so that
- * a rebase which signs an approval again cannot move it past its withdrawal.
+ * Merges the commits and tags that carry the same statement, in the order of `verified`. The earliest date stands for
+ * all of them, so that a rebase which signs an approval again cannot move it past its withdrawal.
  */
 export function mergeCopies(verified: readonly VerifiedStatement[]): readonly VerifiedStatement[] {
   return [...Map.groupBy(verified, ({ statement }) => getCopyKey(statement)).values()].map((copies) => ({

@@ -19,9 +19,9 @@ interface ComposeFile {
   readonly path: string;
   /** The folder that its relative paths start from. */
   readonly base: string;
-  /** The one service that is extended; null for the whole file. */
+  /** The one service that `extends` takes from the file, or null if the whole file is used. */
   readonly service: string | null;
-  /** Null for the project's top-level files. */
+  /** The `include` or `extends` that led to this file. Null for the project's top-level files. */
   readonly from: Reference | null;
   readonly place: Place;
 }
@@ -32,7 +32,10 @@ export class ComposeGraph {
   /** The top-level `name` values in file order, uninterpolated. */
   readonly names: { readonly text: string; readonly place: Place }[] = [];
   readonly includes = new Set<string>();
-  /** Files that are included through variables. If interpolation fails, the folder that they would be in. */
+  /**
+   * The files that are included by a path with variables. If such a path cannot be interpolated, this has the folder
+   * that the file would be in.
+   */
   readonly variableIncludes = new Set<string>();
   hasAllServices = true;
   isNameCertain = true;
@@ -42,9 +45,12 @@ export class ComposeGraph {
   readonly #parsed = new Map<string, ReturnType<typeof parseDocuments>>();
   readonly #includeDirectories = new Set<string>();
   readonly #queue: ComposeFile[] = [];
-  /** References with variables, and untracked paths that may lead through a link. */
+  /** The references left for `walkDeferred`: those with variables, and untracked paths that may lead through a link. */
   readonly #deferred: { readonly reference: Reference; readonly base: string }[] = [];
-  /** Past a variable, the resolver checks paths: they may be host paths, or depend on secrets. */
+  /**
+   * True once references with variables are followed. A bad path is then no error here, because it may be a host path
+   * or depend on secrets. It is checked later, when the stack is resolved for a deploy.
+   */
   #isPastVariable = false;
 
   constructor(files: ProjectFiles) {
@@ -78,7 +84,7 @@ export class ComposeGraph {
     }
   }
 
-  /** Returns the references that can add something to the project, without variables. */
+  /** Interpolates the references, and returns those that can add a file or folder to the project. */
   *#interpolate(
     references: readonly Reference[],
     base: string,
@@ -96,7 +102,8 @@ export class ComposeGraph {
     const templates = [...new Set(needed.flatMap(listReferenceTexts))];
     const values = yield* environment.interpolate(templates, defaults, overrides);
     if (!Array.isArray(values)) {
-      // Compose rejects the same variables when the stack is resolved, and knows more of them then.
+      // An invalid variable is not reported here. Compose rejects it later, when the stack is resolved for a deploy and
+      // more variables are known.
       if (values.refused !== 'failed' || values.code !== 'COMPOSE_INVALID')
         this.#files.diagnostics.push(unreadableFileDiagnostic(needed[0].place.file, values));
       for (const { kind, text } of needed) {
@@ -178,7 +185,10 @@ export class ComposeGraph {
     if (file.from === null) this.isNameCertain = false;
   }
 
-  /** A syntax error must neither rename the stack nor turn the projects that it includes into stacks. */
+  /**
+   * Guesses the project's name and includes from a file that does not parse. A syntax error must neither rename the
+   * stack nor turn the projects that it includes into stacks.
+   */
   #guessFromText({ path, base, from }: ComposeFile, text: string): void {
     const name = /^name:\s*["']?([a-z0-9][a-z0-9_-]*)["']?\s*(?:#.*)?$/m.exec(text)?.[1];
     if (from === null && name !== undefined) this.names.push({ text: name, place: wholeFile(path) });

@@ -1,5 +1,6 @@
-// The rules for following `include` and `extends`: what a Compose file refers to, where a path leads, and how many files
-// a project may read. The loader and the resolver both take each step by these rules, each with the variables it knows.
+// The rules for following `include` and `extends`: what a Compose file refers to, where a path leads, and how many
+// files a project may read. Both the loader, which reads a commit, and the resolver, which prepares a stack for a
+// deploy, follow these rules, each with the variables that it knows.
 import { posix } from 'node:path';
 import { asList, asMap } from '../../../json.ts';
 import { isWithin } from '../../../paths.ts';
@@ -27,7 +28,7 @@ export interface FileLink {
 
 export interface Include extends FileLink {
   readonly envFiles: readonly string[];
-  /** A key is written in two spellings. Compose may take either, so the file that it reads is unknown. */
+  /** Whether a key appears twice in different case. Compose may take either, so the file that it reads is unknown. */
   readonly isAmbiguous: boolean;
 }
 
@@ -71,6 +72,9 @@ export function locatePath(text: string, base: string, root: string): string | n
   return base.startsWith('/') ? posix.join(base, text) : resolvePath(base, text);
 }
 
-/** Compose's YAML parser accepts more than ours. This takes its answer for a file that ours rejects, without positions. */
+/**
+ * Turns Compose's own parse of a file, given as JSON, into documents without line numbers. It is used for a file that
+ * our YAML parser rejects, because Compose's parser accepts more.
+ */
 export const readComposeAnswer = (file: string, answer: string): Parsed[] =>
   (JSON.parse(answer) as unknown[]).map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));

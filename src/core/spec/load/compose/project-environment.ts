@@ -130,7 +130,10 @@ export class ProjectEnvironment {
     return { refused: 'failed', code: 'COMPOSE_INVALID', message: problem, help: FAULTS.COMPOSE_INVALID.help };
   }
 
-  /** Whether interpolation can put `..` into the template. If not, the path stays below its literal prefix or is a host path. */
+  /**
+   * Whether interpolation can put `..` into a path with variables. If not, the path stays below the folder that is
+   * written before its first variable, or is a host path.
+   */
   *mayLeadUpwards(template: string, defaults: readonly EnvFile[]): Reading<boolean> {
     const sources = [this.#vars];
     for (const file of [...defaults, ...this.envFiles]) {

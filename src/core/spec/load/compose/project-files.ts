@@ -16,13 +16,16 @@ export class ProjectFiles {
   readonly tree: Tree;
   readonly folder: string;
   readonly diagnostics: Diagnostic[] = [];
-  /** Paths outside the folder with their identity, and queries with their answer. A cached project is valid while both hold. */
+  /**
+   * `outside` maps the paths used outside the project's folder to their git identity, and `answers` maps the loader's
+   * queries to their answers. A cached project is valid while neither has changed.
+   */
   readonly outside = new Map<string, string>();
   readonly answers = new Map<Query, Text>();
   /** The real paths of the tracked files that were read. */
   readonly readPaths = new Set<string>();
   readonly hasOverlay: boolean;
-  /** Untracked files read as missing, and are left to the resolver. */
+  /** Whether the overlay is on the stack's node. Untracked files then read as missing until the stack is resolved. */
   readonly isOverlayOnNode: boolean;
   /** Paths outside the folder that belong to the project, with the reference that leads there. */
   readonly #added = new Map<string, Place>();
@@ -156,7 +159,7 @@ export class ProjectFiles {
     return passed.length === 1 || failure?.code === 'TREE_REFUSED' ? null : failure;
   }
 
-  /** The reference inside the folder that leads to a place outside it. */
+  /** For a place outside the project's folder, returns the reference inside the folder that leads there. */
   #findOrigin(place: Place): Place {
     if (isWithin(place.file, this.folder)) return place;
     for (const [path, origin] of this.#added) if (isWithin(place.file, path)) return origin;
@@ -172,7 +175,7 @@ export class ProjectFiles {
   }
 }
 
-/** Links to a parent folder give an entry endless paths. */
+/** Limits the paths that `withLinkedPaths` lists, because a link to a parent folder gives an entry endless paths. */
 const MAX_UNUSABLE_PATHS = 1_000;
 
 /** Adds the other paths under which links make the entries reachable. */

@@ -42,7 +42,7 @@ export interface Project {
   /** The name that its tracked files spell out without variables or encryption. */
   readonly literalName: string | null;
   readonly isNameCertain: boolean;
-  /** Only an untracked env file makes the folder a project. */
+  /** Whether the folder is a project only because an untracked env file sets COMPOSE_FILE. */
   readonly isHostSelected: boolean;
   readonly defaultedSettings?: LoadedStack['defaultedSettings'];
   /** Null if a file that may declare services was not read. */
@@ -99,7 +99,8 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
   const paths = selected.map(({ path }) => path);
   const directory = paths[0] === undefined ? folder : dirname(paths[0]);
   const publicValues = dotenv?.isTracked && !dotenv.isEncrypted ? dotenv.values : null;
-  // A literal, tracked `.env` that points to another folder is passed as variables; `sourceDigest` depends on that form.
+  // If a tracked `.env` without `$` selects a Compose file in another folder, its values are passed as variables and
+  // not as an env file. This must stay so, because the stack's `sourceDigest` is computed from that form.
   const passesDotenvAsVars =
     directory !== folder &&
     !options.files &&
