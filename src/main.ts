@@ -84,7 +84,8 @@ async function main(): Promise<number> {
       isController = command.path[0] === 'run';
       // The systemd unit sends SIGHUP to reload. Unlike a repeated Ctrl+C, a repeated SIGHUP never forces the exit.
       if (isController) process.on('SIGHUP', () => stop.abort(new Fault('CANCELLED', 'stopped')));
-      // The commands that drain are those that change containers.
+      // Check paths for `doctor` and for the commands that change containers. The latter are marked with `drains`,
+      // which means that they finish their running steps after Ctrl+C.
       checksPaths = drains || command.path[0] === 'doctor';
     },
     open: async (flags, needs) =>
@@ -105,7 +106,10 @@ function isWaitingForDisk(): boolean {
   return process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
 }
 
-/** Node.js waits for its threads when it exits, also for one that a disk never answers. Replacing the program ends them. */
+/**
+ * Exits even if a disk hangs. On exit, Node.js waits for its threads, including one that is stuck in a file system
+ * call. `execve` ends such threads by replacing the process with a program that only exits.
+ */
 function exit(code: number): never {
   if (isWaitingForDisk())
     process.once('exit', () =>

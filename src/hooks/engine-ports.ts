@@ -47,7 +47,7 @@ export interface HookStack {
   /** Returns whether the service runs once and exits, or null if that is unknown. */
   isOneShot?(service: string): boolean | null;
   readDrain?(service: string): Drain | null;
-  /** Further valid service names, whose definitions are unavailable. */
+  /** Service names that are valid in a hook although neither `desired` nor `jobs` has their definitions. */
   readonly extraServices?: readonly string[];
   /** Replaces the secret placeholders in the values with the secrets. */
   resolveSecrets(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
@@ -240,7 +240,7 @@ export async function loadJobProject(
   return stack.prepareJob?.(service, signal) ?? { desired: stack.jobs.desired, model: await stack.jobs.model(signal) };
 }
 
-/** Without this check, a misspelled service would look like one with no replicas. */
+/** Throws if the stack has no such service. Otherwise a misspelled service would look like one with no replicas. */
 export function assertServiceExists({ desired, jobs, extraServices }: HookStack, service: string): void {
   if ([desired, jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service))) return;
   if (extraServices?.includes(service)) return;

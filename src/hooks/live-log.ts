@@ -23,7 +23,8 @@ export async function withLiveLog<T>(
         isScheduled = false;
         if (!ended.signal.aborted) journal.saveLog(session.state.run, { id, name, text: log.text() });
       })
-      // The action's result is stored with its full log, and a journal that cannot be written fails there.
+      // A failed save is ignored. The full log is stored again with the action's result, and a journal that cannot be
+      // written fails the run then.
       .catch(() => {});
   });
   try {

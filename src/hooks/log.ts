@@ -1,4 +1,5 @@
-// Collects an action's redacted output, keeping only the head and tail of a long log, and parses its signals.
+// Collects a hook action's redacted output, keeping only the head and tail of a long log. It also parses signals, which
+// are special lines that a job prints to set a named output or to halt the hook.
 import { MAX_OUTPUTS, readSignal } from '../core/hook/signal.ts';
 import type { LogLine } from '../ports/container-engine.ts';
 

@@ -4,7 +4,9 @@ import type { ExecRequest } from '../ports/hooks.ts';
 
 const MARKER_VARIABLE = 'WINDLASS_HOOK';
 
-/** The secret references in the request's environment must be resolved. Returns the exit code. */
+/**
+ * Runs the command and returns its exit code. The caller must have resolved the secret references in its environment.
+ */
 export async function runMarkedCommand(
   engine: ContainerEngine,
   containerId: string,

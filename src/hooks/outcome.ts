@@ -26,7 +26,9 @@ export const failed = (message: string): ActionOutcome => createOutcome('failed'
 export const skipped = (): ActionOutcome => createOutcome('skipped');
 export const cancelled = (message = 'cancelled'): ActionOutcome => createOutcome('cancelled', message);
 
-/** Derives a command's outcome from its exit code and the signals that it printed. */
+/**
+ * Derives a command's outcome from its exit code and from the lines that it printed to set outputs or halt the hook.
+ */
 export function toCommandOutcome(exitCode: number, log: ActionLog): ActionOutcome {
   if (exitCode !== 0) return { ...failed(`exit code ${exitCode}`), exitCode };
   if (log.outputError !== null) return { ...failed(log.outputError), exitCode };
@@ -46,8 +48,8 @@ export interface ActionContext {
   readonly log: ActionLog;
   /** The time limit for stopping the work. */
   readonly killMs: number;
-  /** Resolves the text if it consists of a runtime ref, and otherwise returns it unchanged. */
+  /** Resolves the text if it is a reference such as `ref+hook://previous`, and otherwise returns it unchanged. */
   resolve(text: string, service: string | null): Promise<string>;
-  /** Scales a service. The first call records its original replica count for the restore. */
+  /** Scales a service. The first call records the original replica count, which is restored when the hook run ends. */
   scale(service: string, target: ScaleTarget, signal: AbortSignal): Promise<void>;
 }

@@ -25,7 +25,7 @@ const HANDLERS: { readonly [Kind in ActionKind]: ActionHandler<Kind> } = {
   sleep,
 };
 
-/** The actor names that a compiled sequence may use. */
+/** The names of the XState actors that a hook's statechart may invoke. There is one for each kind of action. */
 export const ACTORS: readonly string[] = ACTION_KINDS;
 
 export function runAction(ctx: ActionContext, action: HookAction): Promise<ActionOutcome> {

@@ -27,7 +27,7 @@ export async function scaleService(
     const reason = text === '' ? `${target} has no value` : `${JSON.stringify(text)} is not a valid replica count`;
     throw new Fault('HOOK_FAILED', `cannot scale ${service}: ${reason}`, { data: { service } });
   }
-  // A one-shot service may be restarted if this sequence stopped it.
+  // Starting a completed one-shot would repeat its work, so that is allowed only if this hook run stopped the service.
   const wasAlreadyStopped = found === 0 && getCaptured(session, service).count === 0;
   if (
     count > 0 &&
@@ -44,7 +44,10 @@ export async function scaleService(
   await setCount(session, service, count, found, target === PREVIOUS, signal);
 }
 
-/** `isRevert` means that the target is `ref+hook://previous`, which never overwrites an external change. */
+/**
+ * Scales the service from `found` to `count` replicas. `isRevert` means that the action's target is
+ * `ref+hook://previous`, which never overwrites a count that was changed outside the hook.
+ */
 async function setCount(
   session: HookSession,
   service: string,

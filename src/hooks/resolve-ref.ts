@@ -1,4 +1,4 @@
-// Resolves runtime refs against the replica counts and outputs of a hook run.
+// Resolves references such as `ref+hook://previous` against the replica counts and outputs of a hook run.
 import type { RefContext } from '../refs/registry.ts';
 import type { HookSession } from './session.ts';
 

@@ -34,7 +34,10 @@ export interface HookHandle {
    * arrives or the stack is suspended. Any other phase runs to completion, and the call returns false.
    */
   supersede(reason?: string): boolean;
-  /** Ends any phase as superseded when it waits, now or later: in `sleep` or `wait-healthy`, or before a retry. */
+  /**
+   * Ends the phase as superseded as soon as it waits, now or later: in `sleep` or `wait-healthy`, or before a retry.
+   * Unlike `supersede`, this works for every kind of phase.
+   */
   endWaits(reason: string): void;
   /** Like `endWaits`, but also stops the running action. */
   interrupt(reason: string): void;
@@ -118,7 +121,7 @@ function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {
     session.save();
     await runner.stopInterrupted();
     const isRestored = await restoreReplicaCounts(session, true);
-    // Mark the sequence as failed so that it does not continue when a later restore succeeds.
+    // Mark the hook as failed, so that it does not continue when a later attempt restores the replica counts.
     if (!isRestored && session.state.ending === null) session.update({ ending: 'failed' });
     if (!isRestored) return session.end('restoreFailed');
     const { ending } = session.state;

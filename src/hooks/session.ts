@@ -39,7 +39,7 @@ export interface HookDeps {
   readonly note?: (line: string) => void;
   /** Called after an action's result is stored, so that the caller can stop the sequence before the next action. */
   readonly afterAction?: () => void;
-  /** Brings up what a job of a deploy's pre phase depends on. Returns the services that it tried to start. */
+  /** Starts the services that a job in a deploy's pre phase depends on. Returns the services that it tried to start. */
   readonly startDependencies?: (request: DependencyRequest) => Promise<readonly string[]>;
   readonly limits?: Partial<HookLimits>;
 }
@@ -127,7 +127,7 @@ export class HookSession {
         .map((record) => `${record.name} failed and was ignored: ${record.message}`)
         .join('; ');
     if (outcome === this.#state.stop && this.#state.stopWhy !== undefined) return this.#state.stopWhy;
-    // Prefer this error to the last record, which may be a failure that `on_failure: continue` ignored.
+    // Prefer the fatal error to the last record, which may be a failure that `on_failure: continue` ignored.
     if (outcome === 'failed' && this.#fatalError !== null) return this.#fatalError;
     const last = this.#state.records.at(-1);
     if (last?.result === outcome) return last.message === '' ? last.name : `${last.name}: ${last.message}`;

@@ -22,7 +22,9 @@ import { FleetReader } from './source/fleet-reader.ts';
 /** `untilMs` is set if the caller has a timeout. */
 type CreateArchive = (stack: string, signal: AbortSignal, untilMs?: number) => Promise<void>;
 
-/** How a deploy shares its stack with other work while it rehearses. */
+/**
+ * Lets a deploy leave the live stack to jobs and backups while it rehearses its update, and take it back afterwards.
+ */
 export interface RehearsalTurn {
   /** Runs `work` without the stack's lease. */
   leave<T>(work: () => Promise<T>): Promise<T>;
@@ -37,7 +39,7 @@ export type RehearseUpdate = (
     readonly note: (line: string) => void;
     readonly turn: RehearsalTurn;
     readonly timeoutMs: number | null;
-    /** A result that passed is always reused. */
+    /** Whether an earlier failed rehearsal of this update is reused instead of repeated. A passed one always is. */
     readonly reusesFailure: boolean;
   },
 ) => Promise<Rehearsal>;
@@ -49,7 +51,7 @@ interface SharedServices {
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
   rehearseUpdate?: RehearseUpdate | undefined;
-  /** The context from which `withPorts` derived these. */
+  /** For a context that `withPorts` has made, the original context, whose ports were not replaced. */
   readonly unrouted?: OperationContext;
 }
 
@@ -95,7 +97,7 @@ export class OperationContext {
     this.#shared.createArchive = createArchive;
   }
 
-  /** Implements the hook action `rehearse` in the same way. */
+  /** Implements the hook action `rehearse` on every node. The creator of the context sets it. */
   get rehearseUpdate(): RehearseUpdate | undefined {
     return this.#shared.rehearseUpdate;
   }
@@ -131,7 +133,9 @@ export class OperationContext {
     return new OperationContext({ ...this.deps, settings }, { ...this.#shared, contexts: new Map() });
   }
 
-  /** The context of this node whose payloads act on the node itself. */
+  /**
+   * This node's context without the replacements of `withPorts`, so that its `payloads` port acts on the node itself.
+   */
   get unrouted(): OperationContext {
     return this.#shared.unrouted?.forNode(this.node.name) ?? this;
   }
@@ -149,7 +153,10 @@ export class OperationContext {
   }
 }
 
-/** A restored stack runs a synthetic commit, which must be read from its archive. */
+/**
+ * Adds support for restored stacks. Such a stack runs a commit that is not in git, whose files are read from its
+ * archive.
+ */
 function withRestoredStacks(deps: Dependencies): Dependencies {
   const { archives, source, state, vault } = deps;
   if (!archives) return deps;

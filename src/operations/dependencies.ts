@@ -40,7 +40,7 @@ export interface Settings {
   readonly nodes: Readonly<Record<string, NodeFacts>>;
   /** Set for a check in a clone without settings, where the controller's nodes are not known. */
   readonly acceptsAnyNode?: boolean;
-  /** Set for a check in CI: no engine is asked, and stand-ins replace the variables and env files that git lacks. */
+  /** Set for a check in CI: no engine is asked, and placeholders replace the variables and env files that git lacks. */
   readonly lacksHost?: boolean;
   /** Set for the check before a request is signed: its plan reads no archived data, fetches no image and is never run. */
   readonly plansQuickly?: boolean;
@@ -73,7 +73,10 @@ export interface Settings {
 /** The properties of a node that runtime references can read. */
 export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'internal-ip' | 'hostname', string>>>;
 
-/** The node ports belong to the context's node. Use `ctx.forStack` to get those of a stack. */
+/**
+ * Everything that an operation uses. The inherited ports, such as `engine`, act on one node. Use `ctx.forStack` to get
+ * the ports of the node that a stack runs on.
+ */
 export interface Dependencies extends NodePorts {
   /** The node that the node ports belong to. Absent means `local`. */
   readonly node?: string;
@@ -95,9 +98,11 @@ export interface Dependencies extends NodePorts {
   readonly source: Source;
   /** The API of the server that hosts the source, if the settings name one. */
   readonly forge: Forge | null;
-  /** Only the controller's pull request reporter may use this: what it reads is not merged. */
+  /**
+   * Reads the commits of pull requests. Only the controller's pull request reporter may use it, as they are not merged.
+   */
   readonly pullRequestMirror?: PullRequestMirror;
-  /** Only for a commit that an operator has named: it need not be merged. */
+  /** Fetches a commit that need not be merged. Use it only for a commit that an operator has named. */
   readonly fetchRevision?: FetchRevision;
   /** Present if the settings turn on the status document. */
   readonly statusWriter?: StatusWriter;
@@ -108,7 +113,10 @@ export interface Dependencies extends NodePorts {
   readonly installation?: Installation;
   /** Absent if the host is simulated. */
   readonly disks?: Disks;
-  /** Set for the work on the copies of a drill or rehearsal, which publishes no events and marks its runs. */
+  /**
+   * Set for work on the temporary stacks of a drill or rehearsal. Such work publishes no events, and its runs are
+   * marked in the history.
+   */
   readonly isCopy?: true;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */

@@ -1,4 +1,5 @@
-// Declares which calls of each port an operation may still make after it has lost a lease.
+// Declares which calls of each port an operation may still make after it has lost a lease. All other calls are refused
+// ("fenced"), because another process may now be working on the stack.
 import { fencePort, fenceStore } from '../state/fence.ts';
 import type { Dependencies } from './dependencies.ts';
 
@@ -25,7 +26,8 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'saveImage',
         'close',
       ],
-      // On a full disk no process can acquire the lease, so nothing else would restart the services of a backup.
+      // Starting containers stays allowed until another process has taken the lease. On a full disk none can, so
+      // nothing else would restart the services that a backup has stopped.
       untilTakeover: ['start', 'unpause'],
     }),
     swarm: fencePort(swarm, {

@@ -9,7 +9,10 @@ import { endMarkedCommand, runMarkedCommand } from '../marked-command.ts';
 import { type Cluster, pollCluster } from './tasks.ts';
 
 export interface ExecCluster extends Cluster {
-  /** Returns null if no configured node is that node of the Swarm. Throws if that cannot be told. */
+  /**
+   * Returns the engine of the Swarm node `nodeId`, or null if that node is not among the nodes in windlass.yaml. Throws
+   * if it cannot find out.
+   */
   findEngine(observed: ObservedSwarm, nodeId: string, signal: AbortSignal): Promise<ContainerEngine | null>;
 }
 
@@ -22,7 +25,9 @@ function listLiveTasks(observed: ObservedSwarm, findService: FindService): reado
   return service ? listTasks(observed, service).filter((task) => !hasEnded(task)) : [];
 }
 
-/** Waits for a task that is still starting, as after a `scale`. */
+/**
+ * Runs the command in a running task of the service. It waits for a task that is still starting, as after a `scale`.
+ */
 export async function exec(
   cluster: ExecCluster,
   findService: FindService,
@@ -63,7 +68,10 @@ function createNodeUnknownFault(observed: ObservedSwarm, service: string, tasks:
   );
 }
 
-/** The command can only have been started on a configured node. */
+/**
+ * Terminates the command that carries `mark`. Tasks on nodes that are not in windlass.yaml are skipped, because the
+ * command cannot have been started there.
+ */
 export async function endExec(
   cluster: ExecCluster,
   findService: FindService,

@@ -9,7 +9,9 @@ import type { JobState } from '../../ports/hooks.ts';
 import { TaskOutput } from './task-output.ts';
 import { type Cluster, pollCluster } from './tasks.ts';
 
-/** The exit code of a process that SIGTERM ended. Swarm does not keep that of a stopped job. */
+/**
+ * The exit code of a process that SIGTERM ended. It is reported for a stopped job, whose real code Swarm does not keep.
+ */
 const STOPPED_EXIT_CODE = 143;
 
 export const findJobService = ({ services }: ObservedSwarm, name: string): SwarmService | undefined =>
@@ -68,7 +70,7 @@ export async function watchJob(
       const exitCode =
         getExitCode(task) ?? fail(`the job's task is ${state} on node ${node}${reason ? `: ${reason}` : ''}`);
       await output.readRest(signal).catch((error: unknown) => {
-        // The output of a job that succeeded may contain signals, so it must not be skipped.
+        // The output of a job that succeeded must be read in full, because its lines may set outputs or halt the hook.
         if (exitCode === 0) throw error;
       });
       return exitCode;
@@ -78,7 +80,10 @@ export async function watchJob(
   }
 }
 
-/** Leaves the service in place with nothing to do, so that a run that is resumed later does not start the job again. */
+/**
+ * Stops the job. Its Swarm service stays, with no completions left to run, so that a hook run that is resumed later
+ * does not start the job again.
+ */
 export async function killJob(cluster: Cluster, name: string, signal: AbortSignal): Promise<void> {
   await pollCluster(cluster, signal, async (observed) => {
     const service = findJobService(observed, name);

@@ -93,7 +93,8 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
       return names.filter((name) => !isHealthy(observed, name));
     },
 
-    // Swarm runs a job again after a change of leader if its task has failed or has been forgotten.
+    // No finished job is kept, because Swarm runs a job again after a change of leader if its task has failed or has
+    // been forgotten.
     removesEveryJob: true,
     async startJob({ name, owner, job }, signal) {
       const observed = await swarm.observe(signal);

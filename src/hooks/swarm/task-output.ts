@@ -5,8 +5,9 @@ import type { Swarm } from '../../ports/swarm.ts';
 const ALL_LINES = 2 ** 31 - 1;
 
 /**
- * A followed log does not end with its task, so only a second reading is known to be complete. The log is followed
- * nevertheless, because Swarm deletes the log of a job that is stopped.
+ * Follows a task's log while the task runs, and reads the log again when it has ended. A followed log does not end with
+ * its task, so only the second reading is known to be complete. Following is needed too, because Swarm deletes the log
+ * of a job that is stopped.
  */
 export class TaskOutput {
   readonly #swarm: Swarm;
@@ -32,7 +33,7 @@ export class TaskOutput {
     await this.#following;
   }
 
-  /** Call it after the task has ended. */
+  /** Passes on the lines that following the log has missed. Call it after the task has ended. */
   async readRest(signal: AbortSignal): Promise<void> {
     await this.stopFollowing();
     await this.#read(false, signal);

@@ -1,4 +1,4 @@
-// Names the nodes of tasks, and waits for changes in a cluster.
+// Waits for changes in a Swarm cluster by polling it.
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Swarm } from '../../ports/swarm.ts';

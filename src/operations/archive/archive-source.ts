@@ -1,4 +1,5 @@
-// Wraps a git source so that it also serves synthetic commits. Restored stacks then use the same code as stacks in git.
+// Wraps a git source so that it also serves synthetic commits, which are built from an archive and do not exist in git.
+// Restored stacks then use the same code as stacks in git.
 
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
@@ -38,7 +39,10 @@ export class ArchiveSource implements Required<Source> {
     this.#packs = new PackReader(archives);
   }
 
-  /** Registers a commit and its data generation in memory only, for planning. Returns the commit ID. */
+  /**
+   * Registers a synthetic commit in memory only, for planning, and returns its ID. `generation` names the volumes and
+   * folders that the commit's stack would use for its data.
+   */
   addPlannedCommit(synthetic: SyntheticCommit, generation: Generation | null): string {
     const commit = computeSyntheticId(synthetic);
     this.#planned.set(commit, { synthetic, generation });
@@ -198,7 +202,10 @@ export class ArchiveSource implements Required<Source> {
     return synthetic;
   }
 
-  /** Indexes all synthetic commits, because a consumer's commit refers to files in the commits of its providers. */
+  /**
+   * Indexes the files of all synthetic commits, because the commit of a stack with plugs refers to files in the commits
+   * of the stacks that provide them.
+   */
   #indexFiles(): void {
     const all = [
       ...[...this.#planned.values()].map(({ synthetic }) => synthetic),

@@ -6,11 +6,12 @@ import { listOperationArchives } from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Maps each such archive to a description of its use. */
+/** Maps the ID of each archive that is in use to a description of that use. */
 export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, string> {
   const { state } = deps;
   const needed = new Map(state.archive.pins.entries());
-  // A pin stores only one reason and is released with it, so also check every other possible use of the archive.
+  // A pin, the record that protects an archive from removal, stores only one reason and is released when that reason
+  // ends. So also check every other possible use of the archive.
   for (const { archive, stack } of state.archive.syntheticCommits.list())
     needed.set(archive, formatArchivePin({ kind: 'restored', stack }));
   for (const { plan } of listUnfinishedRestores(deps))
@@ -29,7 +30,8 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
   // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
   // start.
   for (const [id, work] of state.request.intents.entries()) {
-    // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
+    // The stored intent to run a request can outlive the request, if the request was never claimed in the ledger or a
+    // full disk prevented the cleanup.
     if (isRequestFinished(deps, id)) continue;
     for (const archive of listOperationArchives(work)) needed.set(archive, `the request ${id}`);
   }

@@ -113,7 +113,7 @@ export class ArchiveCatalog {
         listed,
         readAtMs: this.#deps.state.archive.verifiedAtMs.get(listed.id),
         ...(isPartial(listed) ? { partial: true as const } : {}),
-        // An earlier version recorded the drill of a partial archive as passed.
+        // A partial archive never counts as having passed a drill, even if the state records such a drill.
         verifiedAtMs: isPartial(listed) ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
         damagedAtMs: findDamage(this.#deps.state, listed.id, this.#replica),
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
@@ -154,7 +154,7 @@ export class ArchiveCatalog {
     for (const replica of this.#isReplica ? [] : (this.#archives.replicas ?? []))
       id ??= select(await replica.store.list(), replica.name);
     if (id !== undefined) return id;
-    // A store that is gone may have had it.
+    // If the store is gone, throw that error instead of "no such archive", because the store may have had the archive.
     await listing;
     throw createNoArchiveFault(seen, name, stack);
   }
@@ -165,12 +165,17 @@ export class ArchiveCatalog {
     return { read: readManifest(bytes), signedBy: this.#archives.check(bytes, signature) };
   }
 
-  /** Reads the archive's packs, and throws if one is missing or damaged. */
+  /**
+   * Returns the manifest with the project files listed that are bundled in packs. Throws if a pack is missing or
+   * damaged.
+   */
   listPackedFiles(manifest: Manifest): Promise<Manifest> {
     return withPackedFilesListed(this.storeToRead, manifest);
   }
 
-  /** The main store falls back to its replicas. */
+  /**
+   * The store from which archives are read: the chosen replica, or else the main store with its fallback to replicas.
+   */
   get storeToRead(): ArchiveStore {
     return this.#isReplica ? this.#archiveStore : this.#archives.store;
   }
@@ -183,7 +188,8 @@ export class ArchiveCatalog {
     const { read } = await this.show(id);
     const { state, clock } = this.#deps;
     const verifiedIds = [id, ...(await this.#listGroupMembers(id))];
-    // A sample of a group must not clear the mark of a damaged member.
+    // Read all data if the archive or a member of the group is marked as damaged, because a sample could miss the
+    // damage and then clear the mark.
     const readsAll = isFull || verifiedIds.some((member) => findDamage(state, member, this.#replica) !== null);
     const payloads = read.kind === 'archive' ? read.manifest.payloads : [];
     const labels = new Map(payloads.map(({ blob, kind, name }) => [blob.digest, `${kind} ${name}`]));
@@ -199,7 +205,7 @@ export class ArchiveCatalog {
     }
     for (const verifiedId of verifiedIds) {
       clearDamage(state, verifiedId, this.#replica);
-      // This time describes the primary copy only.
+      // `verifiedAtMs` describes the archive in the main store, so verifying a replica does not set it.
       if (!this.#isReplica) state.archive.verifiedAtMs.put(verifiedId, clock.nowMs());
     }
     return verification;
@@ -207,7 +213,8 @@ export class ArchiveCatalog {
 
   /**
    * Evaluates each stack's `keep` policy and, if `remove` is set, deletes the expired archives. Backups of undeclared
-   * stacks are kept, and a scheduled prune also follows settings that were tightened recently. An error lists the archives that were already deleted.
+   * stacks are kept. If the settings were recently changed to keep less, a scheduled prune also keeps what the former
+   * settings ask for. An error lists the archives that were already deleted.
    */
   async prune(
     snapshot: FleetSnapshot,
@@ -247,7 +254,7 @@ export class ArchiveCatalog {
     try {
       for (const [index, { id, stack: owner, isKept, why }] of decisions.entries()) {
         if (isKept) continue;
-        // Check the pins again: an operation may have started to use this archive while others were being deleted.
+        // Check again whether the archive is in use: an operation may have started to use it while others were deleted.
         const reason =
           findArchivesInUse(this.#deps).get(id) ?? (await this.#deleteUnlessReferenced(id, owner, why.join(', ')));
         if (reason === null) removed.push(id);
@@ -388,7 +395,10 @@ export class ArchiveCatalog {
     state.archive.trustedKeys.put([...new Set([...known, key])]);
   }
 
-  /** A replica's own `keep` takes the place of the stack's, so that no commit can shorten it. */
+  /**
+   * Decides which archives of the stack stay in this store. A replica's own `keep` takes the place of the stack's, so
+   * that no commit can shorten the replica's retention.
+   */
   async #decide(
     snapshot: FleetSnapshot,
     stack: string,
@@ -424,8 +434,8 @@ export class ArchiveCatalog {
   }
 
   /**
-   * Finds the archives that pending requests name, merged or not. Throws if the requests are unreadable, since no removal is safe
-   * then.
+   * Finds the archives that pending requests name, whether the requests are merged or not. Throws if the requests are
+   * unreadable, since no removal is safe then.
    */
   async #findRequestedArchives(tip: string): Promise<ReadonlyMap<string, string>> {
     const requested = new Map<string, string>();

@@ -1,11 +1,11 @@
-// Reads the entries of an archive to find what its digests do not show: that a restore could not write them.
+// Checks that a restore could write every file entry in an archive's payloads. Intact digests do not show that.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { ENTRY_LIMITS, EntryValidator } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 
-/** From this version on, a backup applies the same rules. */
+/** Archives with this manifest version or a later one need no check, because their backup applied the same rules. */
 const FIRST_CHECKED_VERSION = 6;
 
 /** Throws PAYLOAD_HOSTILE for an entry that no restore can write. It reads only the payloads that could have one. */

@@ -21,7 +21,10 @@ const RETRY_DELAY_MS = 2_000;
 export interface CopyOptions {
   readonly from: ArchiveStore;
   readonly to: ArchiveStore;
-  /** Copies the payloads that are in the repository of `archives.restic` to `to`. Without it, they are stored whole. */
+  /**
+   * Copies payloads from the restic repository that `archives.restic` configures to the store `to`, as snapshots.
+   * Without this function, each such payload is copied as one whole blob.
+   */
   readonly copySnapshots?: SnapshotCopier | undefined;
   readonly check: ArchiveBackend['check'];
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;

@@ -11,15 +11,21 @@ import type { OperationContext } from '../context.ts';
 
 export interface LivePath {
   readonly path: string;
-  /** Completes "which". */
+  /** What the path is used for, such as "is the state directory". An error message puts it after the word "which". */
   readonly use: string;
 }
 
-/** Monitors mount folders such as `/` or `/home` only to look at them. */
+/**
+ * Whether a mounted host path counts as live data. A read-only mount of `/` or a top-level folder such as `/home` does
+ * not, because monitoring tools mount those only to look at them.
+ */
 const holdsData = (path: string, isWritable: boolean): boolean =>
   path.startsWith('/') && !isHostResource(path) && (isWritable || path.lastIndexOf('/') > 0);
 
-/** It works without an engine, because that may be what was lost. `note` then gets a warning. */
+/**
+ * Lists the paths with live data. If the engine does not answer, `note` gets a warning and the paths that only the
+ * engine knows are left out, because the engine may be what was lost.
+ */
 export async function listLivePaths(
   ctx: OperationContext,
   { stack, mounts = [] }: Manifest,
@@ -30,7 +36,7 @@ export async function listLivePaths(
   const paths: LivePath[] = [{ path: settings.stateDir, use: 'is the state directory' }];
   if (archives?.directory !== undefined) paths.push({ path: archives.directory, use: 'is the archive store' });
   if (hostFiles.overlay !== null) paths.push({ path: hostFiles.overlay, use: 'is the overlay' });
-  // The archived stack may have no containers just now.
+  // Add the mounts that the manifest lists, because the archived stack may have no containers just now.
   for (const { source } of getNodeName(stack) === ctx.node.name && isInInventory(ctx.deps, stack) ? mounts : [])
     if (holdsData(source, true)) paths.push({ path: source, use: `is mounted by stack ${stack}` });
   try {
@@ -55,7 +61,7 @@ async function listEnginePaths(
       backing?.device ? { path: backing.device, use: `is volume ${name}` } : [],
     ),
     ...containers
-      // A controller in a container mounts its folders at their host paths.
+      // Skip a container that runs the controller. It is recognized by mounting the state directory at its host path.
       .filter(
         ({ mounts }) =>
           !mounts.some(({ source, destination }) => source === destination && isWithin(deps.settings.stateDir, source)),

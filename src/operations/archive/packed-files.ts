@@ -1,4 +1,4 @@
-// Reads the project files that an archive keeps in packs.
+// Reads the project files that an archive keeps in packs. A pack is one blob that bundles many files from git.
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { MAX_PACK_BYTES, type PackedFile, unpackFiles } from '../../core/archive/file-pack.ts';
 import type { BlobRef, FileRecord, Manifest, PackedFiles } from '../../core/archive/manifest.ts';
@@ -9,7 +9,7 @@ import type { SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { readArchiveBlob } from './read-archive.ts';
 
-/** Files are read roughly in the order of their paths, and so of their packs. */
+/** A few cached packs are enough, because files are read roughly in the order of their paths, and so pack by pack. */
 const MAX_CACHED_PACKS = 3;
 const CACHE_IDLE_MS = 10_000;
 
@@ -79,7 +79,9 @@ export async function withPackedFilesListed(store: ArchiveStore, manifest: Manif
 /** Keeps the last few packs in memory while their files are being read. */
 export class PackReader {
   readonly #store: ArchiveStore;
-  /** The contents by git ID, by the digest of their pack. The oldest pack comes first. */
+  /**
+   * Maps the digest of each cached pack to its files' contents, keyed by git object ID. The oldest pack comes first.
+   */
   readonly #packs = new Map<string, Promise<ReadonlyMap<string, Uint8Array>>>();
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -90,7 +92,8 @@ export class PackReader {
   /** Returns null if the pack has no such file. */
   async read(pack: BlobRef, oid: string): Promise<Uint8Array | null> {
     this.#idleTimer = this.#idleTimer?.refresh() ?? setTimeout(() => this.#packs.clear(), CACHE_IDLE_MS).unref();
-    // Files with equal content all name the same pack, which may be far from the one that is being read.
+    // Try the cached packs first. Files with equal content all name the same pack, which may not be cached although
+    // another pack with that content is.
     for (const cached of [...this.#packs.values()]) {
       const bytes = (await cached.catch(() => null))?.get(oid);
       if (bytes) return new Uint8Array(bytes);

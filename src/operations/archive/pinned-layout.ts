@@ -1,5 +1,5 @@
-// Records a project's files, profiles and env files in the archived Stack document, so that a restore selects the same ones wherever
-// the document was and whatever the overlay holds by then.
+// Records a project's Compose files, profiles and env files in the archived Stack document. A restore then selects the
+// same ones, wherever the document was in the repository and whatever the overlay holds by then.
 import { posix } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { isWithin } from '../../core/paths.ts';

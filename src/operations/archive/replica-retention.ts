@@ -130,8 +130,8 @@ function startHistory({ state }: Dependencies, { name, keep }: RetainingReplica,
 }
 
 /**
- * Records the replica's counts together with the stack's schedule, and returns the former settings that still apply.
- * The schedule matters because a commit that makes backups more frequent would push older ones out of `last`.
+ * Records the replica's `keep` together with the stack's schedule, and returns the former settings that still apply.
+ * The schedule matters because a commit that makes backups more frequent would push older ones out of `keep.last`.
  */
 export function recordReplicaRetention(
   deps: Dependencies,
@@ -157,7 +157,10 @@ export function recordReplicaRetention(
   return changed.former;
 }
 
-/** Describes what a bootstrap has left to recover, or returns null. Until then, a replica may hold the only data. */
+/**
+ * Describes what a bootstrap, which rebuilds a lost controller, has left to recover, or returns null. Until the
+ * recovery has finished, a replica may hold the only data and must not be pruned.
+ */
 export function findUnfinishedRecovery({ state, store }: Dependencies, fleet: LoadedFleet): string | null {
   const record = state.controller.bootstrap.get();
   if (record === null) return null;

@@ -55,7 +55,10 @@ export const canRepairMainStore = (
 const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
   entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
 
-/** A safety archive or a skipped backup is left out unless it was restored, which makes it the last state of its stack. */
+/**
+ * Whether replicas should get this archive. Safety archives and the `skipped` backups, which the replica would not
+ * keep, are left out unless a stack was restored from one, which makes it the last state of that stack.
+ */
 const shouldReplicate = (state: State, entry: ArchiveStoreEntry, skipped: ReadonlySet<string>): boolean =>
   entry.kind === 'archive'
     ? (entry.purpose === 'backup' && !skipped.has(entry.id)) ||
@@ -109,7 +112,8 @@ export async function replicate(
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
   const isCopyDamaged = (id: string): boolean => findDamage(state, id, replica.name) !== null;
-  // Snapshots share data without sharing a digest, so after damage in any archive a new copy is read back.
+  // restic snapshots share data without sharing a digest, so damage in one archive can affect any other. If the replica
+  // has a damaged archive, each newly copied snapshot is therefore read back.
   const copySnapshots: SnapshotCopier = async (blobs, { repair }) =>
     (await replica.copySnapshots?.(blobs, { signal, repair: repair || [...replicaIds].some(isCopyDamaged) })) ?? null;
   const skipped = options.ids
@@ -132,7 +136,7 @@ export async function replicate(
   for (const id of wanted) {
     signal.throwIfAborted();
     if (failures.some((failure) => failure.id === id)) continue;
-    // Each retry would otherwise download the archive again.
+    // Give up on an archive that is damaged in both stores, because each retry would download it again.
     if (options.ids === undefined && isCopyDamaged(id) && findDamage(state, id) !== null) {
       failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
       continue;
@@ -203,9 +207,7 @@ async function repairMainStore(
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>
   (await store.list()).some((entry) => entry.id === id);
 
-/**
- * Replicates and stores the result. It asks the caller to report a first failure, a changed error code and a recovery.
- */
+/** Replicates and stores the result. `shouldReport` is set for a first failure, a changed error code and a recovery. */
 export async function replicateAndRecord(
   deps: Dependencies,
   replica: Replica,

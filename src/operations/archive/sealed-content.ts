@@ -9,7 +9,10 @@ interface SealedContent {
   readonly base64: string;
   /** The whole file is one secret, to be redacted. */
   readonly isSecret: boolean;
-  /** Goes into the synthetic commit, whose public ID could otherwise confirm a guess of the content. */
+  /**
+   * A random value that goes into the commit that a restore builds from the archive. Without it, that commit's public
+   * ID could confirm a guess of the file's content.
+   */
   readonly salt: string;
 }
 

@@ -1,4 +1,5 @@
-// Collects the env, secret, config and Compose files that a stack takes from the host, and keeps them out of unencrypted payloads.
+// Collects the env, secret, config and Compose files that a stack takes from the host. An archive holds these files
+// encrypted ("sealed"), and keeps them out of its unencrypted payloads.
 import { join } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
@@ -73,7 +74,10 @@ export async function readHostFiles(
   }
 }
 
-/** The sealed files inside a captured folder, by their path in it. `folder` is its repository path and `location` its host path. */
+/**
+ * Finds the encrypted host files inside a backed-up folder, keyed by their path in that folder. `folder` is the
+ * folder's path in the repository, and `location` its path on the host.
+ */
 export function findSealedIn(
   sealed: readonly SealedFile[],
   folder: string,
@@ -86,7 +90,10 @@ export function findSealedIn(
   return found;
 }
 
-/** Call this before any plaintext is written: a state directory that the operator created may be open to other users. */
+/**
+ * Restricts access to the stack's directory if the restored commit has encrypted host files. Call this before their
+ * plaintext is written, because a state directory that the operator created may be open to other users.
+ */
 export async function protectSealed(
   { plaintextFiles, settings }: Dependencies,
   synthetic: SyntheticCommit,
@@ -96,8 +103,8 @@ export async function protectSealed(
 }
 
 /**
- * Writes the sealed files that the folder's payload excluded. They count as data, so they stay when the stack follows
- * git again.
+ * Restores the encrypted host files that belong in `folder`, whose payload leaves them out. They count as data, so they
+ * stay when the stack follows git again.
  */
 export async function restoreSealedIn(
   { files, source }: Dependencies,

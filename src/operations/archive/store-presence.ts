@@ -32,8 +32,9 @@ export async function probeWrite(store: ArchiveStore, signal: AbortSignal): Prom
 }
 
 /**
- * Accepts what is at the location of a store that is gone, and makes the lost backups or copies due. Returns false, and
- * changes nothing, if the store is there. `replica` is undefined for the main store.
+ * Accepts what is now at the location of a vanished store as the new store, and makes the lost backups or replica
+ * copies due again. Returns false, and changes nothing, if the store has not vanished. `replica` is undefined for the
+ * main store.
  */
 export async function acceptStore(
   { state }: Dependencies,

@@ -44,7 +44,8 @@ export async function backupGroup(
         stack,
         ...(await backup(ctx, stack, { ...options, signal, note: (line) => note(`${stack}: ${line}`) })),
       });
-      // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
+      // Record the finished members' archives as in use. The group may take hours, and a scheduled backup must not
+      // prune them meanwhile.
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
       state.archive.groupBackups.put(runId, progress);
     }

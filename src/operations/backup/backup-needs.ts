@@ -23,7 +23,10 @@ interface WritableMount {
   readonly source: string;
 }
 
-/** `unlisted` is missing from the stack's settings, and `unallowed` from `archives.hostRoots`. */
+/**
+ * Whether backups cover a writable mount. `unlisted` means that the stack's backup settings do not list the mount, and
+ * `unallowed` that its host path is not below any of `archives.hostRoots`.
+ */
 type Verdict = 'no-data' | 'covered' | 'unlisted' | 'unallowed';
 
 /** `desired` is the deployed version, and `stack` has the current settings from git. */
@@ -37,7 +40,8 @@ export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired:
   const list = (wanted: Verdict): readonly string[] => [
     ...new Set(mounts.filter(({ verdict }) => verdict === wanted).map(({ name }) => name)),
   ];
-  // A stack may also back up what it only reads, and a dump may stand for a volume that is excluded.
+  // A stack also has data if its settings name some. It may back up data that it only reads, or dump a database whose
+  // volume is excluded.
   const { hostPaths = [], externalVolumes = [], volumes } = settings;
   const namesData =
     hostPaths.length + externalVolumes.length + Object.keys(stack.databases ?? {}).length > 0 ||

@@ -23,7 +23,9 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findBackupSubject } from './backup-subject.ts';
 
 export interface BackupStatus extends ScheduleStatus {
-  /** The first that applies. `pending` means that the first backup is not due yet. */
+  /**
+   * The first of these states that applies, in the order listed. `pending` means that the first backup is not due yet.
+   */
   readonly state: 'failing' | 'overdue' | 'pending' | 'partial' | 'ok';
   /** The scheduled time that was missed, or null if no backup is overdue. */
   readonly overdueSinceMs: number | null;
@@ -83,7 +85,7 @@ function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSche
   });
 }
 
-/** Also records the stack's schedule and retention. */
+/** Whether the stack's scheduled backup is due. It also records the stack's current schedule and retention settings. */
 export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<boolean> {
   const { deps } = ctx;
   const schedule = await resolveSchedule(ctx, snapshot, name);
@@ -122,8 +124,8 @@ export const clearBackupFailures = ({ deps: { state } }: OperationContext, name:
   state.stack.backupFailures.delete(name);
 
 /**
- * Reads only the stored state. It contacts neither git nor the archive store. `declared` applies if no schedule has
- * been recorded.
+ * Returns the stack's backup status from the stored state, without contacting git or the archive store. `declared` is
+ * the schedule to use if none has been recorded.
  */
 export function getBackupStatus(
   { deps }: Pick<OperationContext, 'deps'>,

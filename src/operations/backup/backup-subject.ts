@@ -13,7 +13,7 @@ import { observeProjectContainers } from '../runtime/project-containers.ts';
 export async function findBackupSubject(parent: OperationContext, stack: string): Promise<Applied | null> {
   const { store, state } = parent.deps;
   const applied = store.applied(stack);
-  // Only the upgrade's revision can run on the data.
+  // After a database upgrade that is not yet recorded as deployed, only the upgrade's revision can run on the data.
   const upgraded = findUnrecordedUpgrade(parent.deps, stack);
   if (applied && upgraded) return { ...applied, revision: upgraded.commit };
   const attempted = applied ? null : state.stack.installing.get(stack);

@@ -82,7 +82,7 @@ interface TurnParts {
   readonly entry: GateEntry;
   readonly activity: RunningActivity;
   readonly signal: AbortSignal;
-  /** Set for a part of a deploy, restore or move, which keeps the stack until its end. */
+  /** Set if the backup is part of a deploy, restore or move. It then keeps other work off the stack until it ends. */
   readonly isStep: boolean;
   readonly options: TurnOptions;
 }
@@ -147,7 +147,10 @@ export class BackupTurn {
     if (!isStep) activity.update({ isStoring: true, isInTheWay: this.hasPostHooks, stopped: [] });
   }
 
-  /** Takes the stack back for a second read. If it has been deployed since the first, the whole backup is repeated. */
+  /**
+   * Keeps other work off the stack again, so that the data can be read a second time. If the stack has been deployed
+   * since the first read, the whole backup is repeated.
+   */
   async resumeRead(): Promise<void> {
     const { activity } = this.#parts;
     if (this.isInTheWay) return activity.update({ isStoring: false });

@@ -64,7 +64,10 @@ export interface BackupOptions extends TurnOptions {
   readonly onTransfer?: TransferListeners['onTransfer'];
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
-  /** When the caller will give up. The replay of a dump ends before that, and leaves the dump unproven. */
+  /**
+   * When the caller will give up. The trial replay of a database dump is cut short before that time, and the dump is
+   * then archived without proof that it restores.
+   */
   readonly untilMs?: number | undefined;
   /** The volume names and paths that the move does not take along. */
   readonly skipped?: readonly string[];
@@ -186,7 +189,7 @@ async function runBackup(
     // A deploy may have taken a newer backup while this one was being stored.
     const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
     if (!isOvertaken) state.stack.lastBackups.put(stack, last);
-    // An archive may be all that the rehearsal lacked.
+    // Let a deploy whose rehearsal was inconclusive try again, because an archive may be all that the rehearsal lacked.
     if (ctx.deps.store.attempt(stack)?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE')
       resetOneShotAttempts(ctx.deps, stack);
   }
@@ -236,8 +239,9 @@ const describeColdBackup = ({ message }: Fault): string =>
   `the dump failed (${message}); stopping the services and archiving all volumes instead`;
 
 /**
- * A cold backup (`isCold`) archives all volumes, and relies on no dump that a job or hook has written. Returns null,
- * and leaves no archive, if a dump did not replay. The next call then takes that server's files.
+ * Reads the stack's data and stores one archive. A cold backup (`isCold`) archives all volumes, and relies on no dump
+ * that a job or hook has written. Returns null, and leaves no archive, if a database dump failed its trial replay. The
+ * next call then archives that database server's files instead.
  */
 async function writeArchive(
   nodeCtx: OperationContext,
@@ -276,7 +280,8 @@ async function writeArchive(
     if (hasOwnJobs) throw new Fault('DUMP_FAILED', message);
     note(`warning: ${message}`);
   }
-  // A new archive must not rest on anything that only a replica has, nor wait for one.
+  // Use the main store without its fallback to replicas. A new archive must not depend on a blob that only a replica
+  // has, nor wait for a replica.
   const mainStore = getMainStore(archives);
   const locations = planned.captured.map(({ source }) => source);
   await swarm?.checkSources(locations, purpose === 'safety', note);
@@ -284,8 +289,9 @@ async function writeArchive(
   const inRestic = selectResticSources(settings, planned.captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
   const repository = inRestic.size === 0 ? null : await openResticWriter(archives, stack.name, signal);
-  // A restore or a move is about to replace the data, so its archive relies on nothing but a read. A remote store must
-  // opt in, because verifying a blob downloads it, which providers charge for.
+  // Decide whether unchanged data may reuse the last backup's payloads. A restore or a move is about to replace the
+  // data, so its archive always reads everything. A remote store must opt in, because verifying a reused blob downloads
+  // it, which providers charge for.
   const reusable =
     purpose === 'backup' && move === undefined && (settings.reuse ?? !archives.isRemote)
       ? new ReusablePayloads(deps, mainStore, stack.name, isFull)
@@ -405,7 +411,7 @@ async function writeArchive(
     for (const line of [...unstopped, ...killed, ...emptied, ...unproven]) note(`warning: ${line}`);
     for (const message of emptied)
       publishEvent(deps, { stack: stack.name, level: 'warning', reason: 'DataEmptied', message, revision: '' });
-    // A service with `quiesce: none` keeps running on purpose.
+    // Warn only about writers outside the stack's services. A service with `quiesce: none` keeps running on purpose.
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !modes.has(name)));
     const ofDumps = [...undumped, ...unproven];
     publishEvent(deps, {

@@ -8,7 +8,10 @@ import type { Dependencies } from '../dependencies.ts';
 
 export interface BlobWriter {
   readonly put: (bytes: Uint8Array | AsyncIterable<Uint8Array>) => Promise<BlobRef>;
-  /** Protects a stored blob as `put` does. Returns false if it is missing or damaged. */
+  /**
+   * Protects an existing blob from garbage collection, as `put` does for a new one. Returns false if the blob is
+   * missing or damaged.
+   */
   readonly reuse: (blob: BlobRef) => Promise<boolean>;
 }
 
@@ -39,7 +42,7 @@ export function createBlobWriter(
   };
 }
 
-/** Returns null if there is no such backup, or if it is unreadable or untrusted. */
+/** Returns the manifest of the stack's last backup, or null if there is none or it is unreadable or untrusted. */
 export async function readLastManifest({ archives, state }: Dependencies, stack: string): Promise<Manifest | null> {
   const last = state.stack.lastBackups.get(stack);
   if (!archives || !last) return null;

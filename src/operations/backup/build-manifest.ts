@@ -249,8 +249,9 @@ async function sealVaultValues(
 }
 
 /**
- * Lets retention tell new storage from that of earlier backups. `hasDumps` is set if a volume that is not captured holds
- * the data that the dumps were made from.
+ * Records when each volume and folder was created, and from which archive it was restored, so that retention can tell
+ * recreated storage from that of earlier backups. `hasDumps` is set if the databases that were dumped live in a volume
+ * that the backup does not read.
  */
 async function describeDataOrigin(
   { hostFiles, state }: Dependencies,
@@ -264,12 +265,13 @@ async function describeDataOrigin(
     if (facts?.createdAt && (isCaptured || (hasDumps && !external && !isTmpfsVolume(facts))))
       createdAt.set(toDataKey({ kind: 'volume', name: key }), facts.createdAt);
   }
-  // Services replace single files in normal operation, and anonymous volumes go with their containers.
+  // Of the rest, only folders get a creation time. Services replace single files in normal operation, and anonymous
+  // volumes go with their containers.
   for (const { identity, source } of captured) {
     if (source.kind !== 'folder' || identity.file !== undefined) continue;
     const holder = hostFiles.forMount?.(source.mount ?? source.path) ?? hostFiles;
     if (holder instanceof Fault) continue;
-    // A folder that only a helper container can read is still compared by its size.
+    // A folder that only a helper container can read gets no creation time, but retention still compares its size.
     const info = await (await getNodePaths({ hostFiles: holder })).inspect(source.path).catch(() => null);
     if (info?.createdAtMs !== undefined) createdAt.set(toDataKey(identity), new Date(info.createdAtMs).toISOString());
   }

@@ -116,8 +116,8 @@ async function dumpDatabase(
   const found = await server.inspect();
   if ('obstacle' in found) return useFiles(found.obstacle);
   const { dataDirectory, sizeBytes, version } = found.facts;
-  // The stacks that use an app's database get their passwords from the vault, so a restore of an app always sets the
-  // passwords of all the recipe's logins.
+  // A restore of an app sets the passwords of all logins that `RECIPES` lists for this kind of database, because the
+  // stacks that use the database get their passwords from the vault.
   const { logins } = subject.stack.layout.kind === 'app' ? RECIPES[database.kind] : found.facts;
 
   const mounts = input.locations.flatMap((data) =>

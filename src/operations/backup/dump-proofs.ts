@@ -185,7 +185,8 @@ export class BackupProofs {
       if (outcome?.kind === 'replayed') recordReplay(deps.state, database, outcome.dump);
       if (outcome?.kind === 'unproven') warnings.push(describeDumpProblem(service, outcome));
       if (hasFailed(proofs) && services.includes(service) && outcome?.kind !== 'replayed') {
-        // The failure is that of a drill that ran during this backup, so it must stay on record for the next backup.
+        // This backup did dump the database, so the recorded failure comes from a drill that ran meanwhile. It must
+        // stay on record for the next backup.
         if (dumped.some((other) => other.service === service)) continue;
         outcome ??= { kind: 'files', reason: proofs.problem?.reason ?? '' };
       }

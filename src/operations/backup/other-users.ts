@@ -13,7 +13,10 @@ import { isHelperContainer } from '../runtime/swarm/data/cluster-volumes.ts';
 import { type ObservedHost, observeClusterHosts } from '../runtime/swarm/data/task-storage.ts';
 import type { BackupSource, DataLocation } from './capture/data-location.ts';
 
-/** A controller in a container mounts its state directory, and the folders that it backs up, at their host paths. */
+/**
+ * Whether the container runs the controller, which mounts its state directory and the folders that it backs up at their
+ * host paths.
+ */
 export const isController = (stateDir: string, { mounts }: ObservedContainer): boolean =>
   mounts.some(({ source, destination }) => source === destination && isWithin(stateDir, source));
 

@@ -9,7 +9,10 @@ import { withBlobReader } from '../source/blob-reader.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import type { BlobWriter } from './blob-writer.ts';
 
-/** Each blob costs a few fsyncs or requests, but it is shared exactly as long as its file is unchanged. */
+/**
+ * Up to this many files are stored as one blob each, and more are bundled into packs. A blob of its own costs a few
+ * fsyncs or requests, but archives share that blob for as long as the file is unchanged.
+ */
 export const MAX_UNPACKED_FILES = 256;
 
 export type GitFile = Pick<FileToWrite, 'path' | 'mode' | 'oid'>;
@@ -38,7 +41,7 @@ export async function storeGitFiles(
   const previous = await findPrevious();
   if (previous?.listingDigest === listingDigest && (await reuseAll(previous.packs, writer)))
     return { records: [], packed: previous };
-  // A restore refuses these paths, and the manifest's own check does not see them.
+  // Reject paths that a restore would refuse. The manifest's own check does not see the paths inside packs.
   const error = findFileError(files);
   if (error !== null) throw new Fault('USAGE', `cannot archive the project files: their list ${error}`);
   return {

@@ -1,6 +1,7 @@
-// Reads all data of a backup as it was at one moment, with as little downtime as possible. It copies what it can while
-// the services run, and scans the data again. It then stops the services that are set to stop, and those with
-// `quiesce: auto` whose data has changed. The copies are completed during that stop, and stored after it.
+// Reads all data of a backup as it was at one moment, with as little downtime as possible. While the services run, it
+// makes a temporary copy of each volume or folder that it can, and scans the data again for changes. It then stops the
+// services that are set to stop, and those with `quiesce: auto` whose data has changed. The copies are completed during
+// that stop, and stored after it.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { awaitAll, forEachConcurrently, Semaphore } from '../../core/async/concurrency.ts';
@@ -79,8 +80,9 @@ export const readSources = <T>(
   });
 
 /**
- * Scans the data of the copies, and returns those that no longer equal it. Call it when all copies have been made: each
- * of the others then equalled its data at the moment of this call, so together they show one state.
+ * Scans the live data behind each temporary copy, and returns the copies that no longer equal it. Call it when all
+ * copies have been made: every unchanged copy then equalled its data at the moment of this call, so together they show
+ * one state.
  */
 async function findChanged(copies: readonly SourceCopy[]): Promise<readonly SourceCopy[]> {
   const confirmed = new Set<SourceCopy>();
@@ -94,12 +96,12 @@ class SourceReader {
   readonly #ctx: OperationContext;
   readonly #input: ReadSourcesInput;
   readonly #copyContext: CopyContext;
-  /** A service has `auto` only until this backup stops it. */
+  /** The `quiesce` mode of each service. `auto` changes to `stop` once this backup decides to stop the service. */
   #modes: ReadonlyMap<string, QuiesceSetting>;
   /** The services that this backup has stopped or paused, or would have if they were running. */
   readonly #quiesced = new Set<string>();
   #copies: readonly SourceCopy[] = [];
-  /** The copies that no stop can make more consistent, which are therefore read after it. */
+  /** The copies of data that stopping services cannot make more consistent. That data is read after the downtime. */
   readonly #deferred = new Set<SourceCopy>();
   /** The copies for which services with `auto` had to be stopped, each with the paths that kept changing. */
   readonly #keptChanging = new Map<SourceCopy, readonly string[]>();
@@ -160,7 +162,8 @@ class SourceReader {
     const beforeStop: CopyTiming = move === undefined ? 'before-stop' : 'before-move';
     const timing: CopyTiming = isAuto ? 'while-still' : isStopCertain ? beforeStop : 'directly';
     this.#copies = sources.map((entry) => {
-      // An operator may stop one service so that another one, which keeps running, has nothing to write.
+      // Read data after the downtime if all its writers keep running anyway, unless some service is set to `stop` or
+      // `pause`. An operator may stop one service so that another one, which keeps running, has nothing to write.
       const isDeferred = isAuto && !isStopCertain && entry.services.every((name) => this.#getMode(name) === 'none');
       const copy = new SourceCopy(entry, isDeferred ? 'directly' : timing, this.#copyContext);
       if (isDeferred) this.#deferred.add(copy);
@@ -174,7 +177,10 @@ class SourceReader {
     await awaitAll([prepareAll(), ...scans]);
   }
 
-  /** Copies what changes a few times more, while all services run. Returns the copies that still differ from their data. */
+  /**
+   * Copies changed data again, up to `RETRIES` times, while all services run. Returns the copies that still differ from
+   * the live data.
+   */
   async #copyUntilStill(): Promise<readonly SourceCopy[]> {
     const watched = this.#copies.filter(({ isWatched }) => isWatched);
     let changed = await findChanged(watched);
@@ -188,7 +194,10 @@ class SourceReader {
     return changed;
   }
 
-  /** Returns once the services have been started again. `changed` are the copies that are known to differ from their data. */
+  /**
+   * Stops the writers, brings the copies of their data up to date, and returns once the services have been started
+   * again. `changed` are the copies that are known to differ from the live data.
+   */
   async #completeDuringStop(changed: readonly SourceCopy[]): Promise<void> {
     const { stack, move, turn, signal, note } = this.#input;
     let pending = this.#copies.filter((copy) => !this.#deferred.has(copy));
@@ -293,7 +302,8 @@ class SourceReader {
     const keptChanging = this.#keptChanging.get(copy);
     const record = { ...stored, ...(killed.length > 0 && { killed }), ...(keptChanging && { keptChanging }) };
     if (this.#listAutoWriters(copy).length === 0) return record;
-    // The scans have shown that nobody wrote, which includes the writers that a backup never stops.
+    // Drop the list of live writers. The scans have shown that nobody wrote, not even a writer that a backup never
+    // stops.
     const { live: _live, ...still } = record;
     return { ...still, heldStill: true };
   }

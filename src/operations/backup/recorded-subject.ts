@@ -26,7 +26,11 @@ export interface BackupSubject extends HookSubject {
   readonly obstacle?: string;
 }
 
-/** Throws the resolver's error if a mounted path is gone, because a stopped service would not start again without it. */
+/**
+ * Loads the deployed stack for a backup, from the record of its last deploy if its revision no longer resolves. If a
+ * mounted path is gone, it throws the resolver's error instead, because a service that the backup stops would not start
+ * again.
+ */
 export async function loadBackupSubject(
   ctx: OperationContext,
   applied: Applied,
@@ -93,7 +97,7 @@ function outlineProject({ project, services, volumes }: Desired): ComposeProject
   };
 }
 
-/** Seals the stack's host files. One that has gone is taken from the last archive, because a restore needs it. */
+/** Encrypts the stack's host files. A file that has gone is taken from the last archive, because a restore needs it. */
 export async function sealOrRecallHostFiles(
   deps: Dependencies,
   subject: BackupSubject,

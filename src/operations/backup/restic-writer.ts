@@ -8,7 +8,7 @@ import type { Payloads } from '../../ports/payloads.ts';
 import { getMainStore } from '../archive/store-presence.ts';
 import type { SourceToRead } from './source-copy.ts';
 
-/** Returns where new backups go. Without `archives.restic`, those are the repositories inside the main store. */
+/** Returns the restic repository for new backups. Without `archives.restic`, the main store holds one for each node. */
 export function findResticRepository(archives: ArchiveBackend): Pick<NodeRepositories, 'open' | 'read'> | undefined {
   const { repository, nodeRepositories } = archives;
   if (nodeRepositories || !repository) return nodeRepositories ?? getMainStore(archives).repositories;

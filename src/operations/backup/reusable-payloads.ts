@@ -37,7 +37,10 @@ export class ReusablePayloads {
     return found;
   }
 
-  /** Reads the whole blob, because a backup that read the data would have replaced a damaged one. */
+  /**
+   * Checks a blob before it is reused, by reading all of it. A backup that read the live data instead would have
+   * replaced a damaged blob.
+   */
   async isIntact({ stored }: ReusablePayload, signal: AbortSignal, onBytes: (bytes: number) => void): Promise<boolean> {
     let doneBytes = 0;
     try {
@@ -52,12 +55,17 @@ export class ReusablePayloads {
     }
   }
 
-  /** A reused payload keeps the time of its read, so that it expires. */
+  /**
+   * Offers a payload to the next backup. A reused payload keeps the time when its data was read, so that it expires.
+   */
   keep(payload: ReusablePayload): void {
     this.#next.set(payload.fingerprint, payload);
   }
 
-  /** The data must have had this fingerprint before its write barrier and after its read. */
+  /**
+   * Offers a newly read payload to the next backup. The data must have had this fingerprint both before its write
+   * barrier, the step after which every write shows in a fingerprint, and after its read.
+   */
   add(fingerprint: string, record: PayloadRecord): void {
     const { format, blob, plainDigest, plainBytes, contentBytes, entries, root, way, notCaptured } = record;
     this.keep({

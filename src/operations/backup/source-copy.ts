@@ -66,11 +66,15 @@ export interface CopyContext {
 
 /**
  * When the data is read. `directly` means in one go. The others copy it while the services run: `before-move` and
- * `before-stop` to shorten a stop that is certain, and `while-still` in the hope that it needs none.
+ * `before-stop` to shorten a stop that is certain, and `while-still` in the hope that the data does not change, so that
+ * no service has to stop.
  */
 export type CopyTiming = 'directly' | 'before-move' | 'before-stop' | 'while-still';
 
-/** Thrown when the last backup of some data turns out not to be reusable, and no advance copy was made instead. */
+/**
+ * Thrown when the last backup of a volume or folder turns out not to be reusable, and the data was not copied ahead of
+ * the stop either. The backup then starts over.
+ */
 export class ReuseFailed extends Error {}
 
 export class SourceCopy {
@@ -89,8 +93,8 @@ export class SourceCopy {
   /** The newest fingerprint. Null if the data was not scanned, or if a scan proves nothing about it. */
   #latest: PayloadFingerprint | null = null;
   /**
-   * The fingerprint's digest from before the last write barrier. Whatever was read since is valid while the data keeps
-   * this digest.
+   * The data's fingerprint from before the last write barrier, the step after which every write changes the
+   * fingerprint. Whatever was read since is valid while the data keeps this digest.
    */
   #baseline: string | null = null;
   #hasCopy = false;
@@ -259,7 +263,10 @@ export class SourceCopy {
     this.#hasCopy = false;
   }
 
-  /** Only call this right before a read, because an earlier copy is not valid for the new baseline. */
+  /**
+   * Makes sure that every later write changes the fingerprint, and takes the latest scan as the new baseline. Only call
+   * this right before a read, because an earlier copy is not valid for the new baseline.
+   */
   async #passBarrier(): Promise<void> {
     const scan = this.#latest;
     this.#baseline = scan && (await scan.awaitBarrier()) ? scan.digest : null;
@@ -270,7 +277,10 @@ export class SourceCopy {
     return hasDowntime && !this.#tree && this.#context.listLiveWriters(this.entry).length === 0;
   }
 
-  /** Makes the advance copy, which includes a write barrier. Returns false if it has been tried before, or is of no use. */
+  /**
+   * Makes the advance copy, a temporary copy on the data's disk that is taken while the services run. This includes a
+   * write barrier. Returns false if the copy has been tried before, or is of no use.
+   */
   async #stage(): Promise<boolean> {
     const { payloads, report } = this.#context;
     const { source, label } = this.entry;
@@ -305,7 +315,10 @@ export class SourceCopy {
     }
   }
 
-  /** The advance copy only saves time. If the data itself cannot be read, the direct read reports that. */
+  /**
+   * Notes that the data could not be copied ahead of the stop, and lets the backup go on, because that copy only saves
+   * time. If the data itself cannot be read, the direct read reports that.
+   */
   #skipStaging(error: unknown): null {
     const { signal, note } = this.#context;
     if (signal.aborted || !(error instanceof Fault) || error.code === 'PAYLOAD_STALLED') throw error;
@@ -317,8 +330,8 @@ export class SourceCopy {
   }
 
   /**
-   * Makes a pass while the services run, and returns whether it did. With `mustBeAtRest`, it makes none if the data
-   * changes even during the write barrier, because the next scan would reject that copy.
+   * Copies the data once while the services run, and returns whether that worked. With `mustBeAtRest`, it does not try
+   * if the data changes even between two scans just before, because the next scan would reject that copy.
    */
   async #copyLive(mustBeAtRest: boolean): Promise<boolean> {
     const { payloads, signal } = this.#context;
@@ -378,8 +391,8 @@ export class SourceCopy {
       signal,
       exclude,
       plain,
-      // In a rebuilt folder, whose contents are left out, the database server keeps running and changes the folder
-      // itself.
+      // Changes are also expected in a folder that a restore rebuilds from a database dump. Its contents are left out,
+      // but the database server keeps running and changes the folder itself.
       allowChanging: isLive || listLiveWriters(this.entry).length > 0 || identity.rebuilt !== undefined,
       onChanged: (path) => void (isLive || changedFiles.add(path)),
       onProgress: (doneBytes) => report(activity, doneBytes, totalBytes),

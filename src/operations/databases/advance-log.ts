@@ -22,7 +22,10 @@ export const describeLogFailure = (reason: string): LogOutcome => ({
   status: `not moved forward (${reason}); if the server archives its log, give it an empty archive, or the log will fill the disk`,
 });
 
-/** Returns null for a server that does not archive its log, whose files stay as they are. */
+/**
+ * Moves the write-ahead log on to later file names. Returns null, and changes no file, for a server that does not
+ * archive its log.
+ */
 export async function advanceLog(
   deps: Dependencies,
   desired: Desired,

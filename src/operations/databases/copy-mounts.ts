@@ -9,7 +9,7 @@ import type { DatabaseServer } from './server.ts';
 
 const TIMEOUT_MS = 2 * 60_000;
 const MAX_ANSWER_BYTES = 128 * 1024 * 1024;
-/** The limits of a tar header. */
+/** The longest file name and folder path that fit into a tar header. */
 const [MAX_NAME_BYTES, MAX_FOLDER_BYTES] = [100, 155];
 
 export const isKernelPath = (path: string): boolean => ['/dev', '/proc', '/sys'].some((root) => isWithin(path, root));

@@ -29,7 +29,9 @@ export async function locateServer(
   return { server: new DatabaseServer(node.deps, container.id, database, signal), ctx: node };
 }
 
-/** Finds the container of a Swarm task too, which belongs to no Compose project. */
+/**
+ * Finds the server's container among all of the engine's, because that of a Swarm task belongs to no Compose project.
+ */
 export async function observeServer(
   { deps, containerId }: DatabaseServer,
   signal: AbortSignal,

@@ -1,4 +1,4 @@
-// Starts a database's server where no client can reach it: for an upgrade, or for the proof of a dump.
+// Starts a database's server where no client can reach it: for an upgrade, or for the trial replay of a dump.
 import { editModel } from '../../core/compose/edit-model.ts';
 import { escapeDollars } from '../../core/compose/project.ts';
 import { withoutInitScripts } from '../../core/databases/init-scripts.ts';

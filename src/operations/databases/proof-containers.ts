@@ -22,7 +22,10 @@ async function removeContainer({ deps }: OperationContext, container: string, si
   deps.state.archive.activeProofs.delete(container);
 }
 
-/** `work` creates the container on the context's node. If the removal fails, the record stays for a later one. */
+/**
+ * Runs `work`, which creates the container on the context's node, and then removes the container. If the removal fails,
+ * the container stays recorded, so that it is removed later.
+ */
 export function withProofContainer<T>(
   ctx: OperationContext,
   { stack, container }: { readonly stack: string; readonly container: string },
@@ -43,7 +46,7 @@ export function withProofContainer<T>(
   });
 }
 
-/** Removes what interrupted proofs have left on the context's node. */
+/** Removes the containers that interrupted trial replays of dumps have left on the context's node. */
 export async function removeAbandonedProofs(ctx: OperationContext, signal: AbortSignal): Promise<void> {
   for (const [container, { node }] of ctx.deps.state.archive.activeProofs.entries())
     if (node === ctx.node.name)

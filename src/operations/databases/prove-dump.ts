@@ -40,7 +40,10 @@ interface ProofOptions {
   readonly untilMs?: number | undefined;
 }
 
-/** `ctx` is that of the live server's node, which has the image. Throws if it is cancelled or the stored dump is damaged. */
+/**
+ * Tries out a dump in an isolated server. `ctx` belongs to the live server's node, which has the image. Throws if the
+ * replay is cancelled or the stored dump is damaged.
+ */
 export async function proveDump(ctx: OperationContext, input: ProofInput, options: ProofOptions): Promise<Verdict> {
   const { desired, service } = input.container;
   const container = `${desired.project}-${service}-proof-${ctx.deps.clock.id().slice(-8)}`;

@@ -69,9 +69,12 @@ interface Command {
   readonly stdin?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   readonly timeoutMs?: number;
   readonly code: FaultCode;
-  /** Completes "cannot ... database NAME". */
+  /** What the command does, such as "inspect". The message of a failure reads "cannot ACTION database NAME". */
   readonly action: string;
-  /** Returns true for a line of standard error that is no message of the tools. */
+  /**
+   * Sees each line of standard error first. It returns true for a line that it has consumed, which then stays out of
+   * the error's output.
+   */
   readonly takeLine?: (line: string) => boolean;
   /** Turns the tools' last messages into the output of the fault. */
   readonly explain?: (messages: readonly string[]) => readonly string[];
@@ -258,7 +261,10 @@ done`;
     return [...output.matchAll(/^([^:\n]*):(.+)$/gm)].map(([, base64 = '', path = '']) => ({ path, base64 }));
   }
 
-  /** Returns whether a file has changed. The server reads them when it starts. */
+  /**
+   * Writes the settings files into the data directory, and returns whether one has changed. The server reads them only
+   * when it starts.
+   */
   async writeSettings(files: readonly SettingsFile[]): Promise<boolean> {
     const output = await this.#query({
       script: WRITE_SETTINGS,
@@ -297,7 +303,7 @@ done`;
     return text.slice(0, -1);
   }
 
-  /** Leaving the iteration early kills the command. */
+  /** Runs a script in the server's container and streams its output. Leaving the iteration early kills the script. */
   async *#stream(command: Command): AsyncGenerator<Buffer> {
     const { script, args = [], stdin, timeoutMs = QUERY_TIMEOUT_MS, takeLine, explain } = command;
     const stdout = new PassThrough({ objectMode: true });

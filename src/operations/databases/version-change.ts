@@ -52,7 +52,7 @@ interface CheckOptions {
   readonly mayRun: boolean;
 }
 
-/** The stack's upgrades that have switched its files, newest first. */
+/** Lists the stack's database upgrades that have put the converted files in place, newest first. */
 const listUpgrades = ({ state }: Dependencies, stack: string): readonly RestoreRecord[] =>
   state.request.restores
     .list()

@@ -6,7 +6,10 @@ import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
-/** `blocked` is the commit that cannot be deployed now. An interrupted deploy that is itself blocked resumes later. */
+/**
+ * Starts the services that the stack's unfinished deploy left stopped. `blocked` is the commit that cannot be deployed
+ * now. If the unfinished deploy is of that version and was only interrupted, nothing is started, as it resumes later.
+ */
 export async function abandonStops(
   ctx: OperationContext,
   stack: string,

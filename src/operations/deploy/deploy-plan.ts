@@ -32,7 +32,10 @@ export const DEPLOY_STEPS = [
   'record',
 ] as const;
 
-/** A layer lists these only if one of its stacks may need them, so that other plans keep their digests. */
+/**
+ * The steps that a dependency layer gets only if one of its stacks may need them, so that the digests of other plans do
+ * not depend on them.
+ */
 const OPTIONAL_STEPS: Readonly<Record<string, (stack: EvaluatedStack) => unknown>> = {
   rehearse: ({ safeguards }) => safeguards,
   'back-up': ({ safeguards }) => safeguards,

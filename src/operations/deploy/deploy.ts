@@ -237,7 +237,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     if (error instanceof DeclinedError || (failures.size === 0 && !wasCancelled)) throw error;
   } finally {
     for (const [stack, fault] of failures) failures.set(stack, await keepFailureLog(run, runs.get(stack), fault));
-    // A restore uses other folders and does its own rollback.
+    // After a restore, the project files are not reverted here: a restore uses other folders and does its own rollback.
     const keepsFiles = options.dryRun || options.operation === 'restore';
     if (!keepsFiles) for (const [stack, fault] of failures) await returnToOldVersion(run, stack, fault);
   }
@@ -278,7 +278,8 @@ async function returnToOldVersion(run: DeployRun, stack: string, fault: Fault): 
     if (evaluated && (fault.code !== 'CANCELLED' || isSuspended(run.ctx, evaluated.stack)))
       await restoreStoppedServices(run.ctx, evaluated);
   } catch {
-    // Even the event could not be stored, as on a full disk. This must not hide the deploy's own error.
+    // Even the warning event about a failed restart could not be stored, as on a full disk. This must not hide the
+    // deploy's own error.
   }
 }
 
@@ -294,12 +295,16 @@ function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
   return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
 }
 
-/** A rollback cannot undo what a migration did to the data. */
+/**
+ * Adds to a failed update's error how to restore the backup from before it, because a rollback cannot undo what a
+ * migration did to the data.
+ */
 function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
   if (!attempt?.backup || listOwedPhases(attempt).length === 0) return fault;
   const { uncovered = [], excluded = [], isEmpty } = attempt.backupGaps ?? {};
   if (isEmpty && uncovered.length === 0) return fault;
-  // A clone without the status document cannot complete an abbreviated ID.
+  // Give the full archive ID, because a git clone that lacks the controller's status document cannot expand a short
+  // one.
   const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup} --reason "undo the failed update"`;
   const exception = excluded.length > 0 ? ` except for ${excluded.join(', ')},` : '';
   const hint =
@@ -374,7 +379,8 @@ function recordStart(
   const isRetry = before !== null && isAttemptOf(before, evaluated);
   const { images } = evaluated;
   const operation = determineDeployOperation(evaluated, before);
-  // `once: revision` holds only while the stack stays at that state. A new image is a new state with the same digest.
+  // Forget which `once: revision` hook actions have run when the desired state changes. A new image counts as a change,
+  // although the digest stays the same.
   const isNewImage = hasImageUpdates(images) || before?.imageUpdates !== undefined;
   if (!isRetry && operation !== 'heal')
     for (const [id, marker] of state.stack.hookOnceMarkers.entries(`${evaluated.name}/`))
@@ -386,7 +392,8 @@ function recordStart(
   const changedBy = findUnfinishedChange(before);
   const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
-  // An older record relies on the containers to tell its images, and this deploy may replace them.
+  // If the record of the last deploy lists no images, fill them in from the containers before this deploy replaces
+  // those.
   const applied = store.applied(evaluated.name);
   if (applied && !applied.images) store.putApplied({ ...applied, images: readAppliedImages(applied, evaluated.index) });
   store.putAttempt({
@@ -408,7 +415,8 @@ function recordStart(
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),
-    // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.
+    // Keep the record of the updates sent to Swarm, unless Swarm has halted one and that was reported. Only a
+    // deliberate retry gets here then, and it must send the update again.
     ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
     ...(isRetry && before.continuations ? { continuations: before.continuations } : {}),
     lastFault: null,

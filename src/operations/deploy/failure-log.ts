@@ -10,7 +10,10 @@ import type { OperationContext } from '../context.ts';
 import { observeAgain } from '../reconcile/observe-again.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
-/** Puts the likeliest cause first: a service that has failed although its dependencies have not, and that is new. */
+/**
+ * Sorts health problems with the likeliest cause first: a service that has failed although its dependencies have not,
+ * and that this deploy has changed.
+ */
 export function sortByCause(evaluated: EvaluatedStack, problems: readonly HealthProblem[]): readonly HealthProblem[] {
   const { resolved, index } = evaluated;
   const findContainer = ({ containerId }: HealthProblem) =>
@@ -45,8 +48,8 @@ export async function readProblemLog(ctx: OperationContext, evaluated: Evaluated
 }
 
 /**
- * Observes the stack again, and never throws. If all services look healthy, as after a failed check in a hook, it reads
- * the log of one that the deploy has replaced.
+ * Observes the stack again and reads the failing service's log. It never throws. If all services look healthy, as after
+ * a failed check in a hook, it reads the log of one that the deploy has replaced.
  */
 export async function readFailureLog(ctx: OperationContext, planned: EvaluatedStack): Promise<KeptLog | null> {
   const evaluated = await observeAgain(ctx, planned).catch(() => null);

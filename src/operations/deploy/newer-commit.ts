@@ -1,4 +1,5 @@
-// What a running deploy does about a newer commit: it ends its waits, but lets a migration finish unless that is fixed.
+// Decides what a running deploy does when a newer commit arrives. The deploy stops waiting, but it lets a running
+// migration finish unless the newer commit fixes that migration.
 
 import { runUntilSuperseded } from '../../core/async/superseded.ts';
 import { isOneShotFixed } from '../../core/diff/job-fixes.ts';
@@ -20,7 +21,10 @@ export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): S
     ),
 });
 
-/** Returns the commit that may fix a running job. A rollback's jobs come from an older one, so any would seem to. */
+/**
+ * Returns the newest commit, which may fix a running job. It returns null during a rollback, whose jobs come from an
+ * older commit, so that any newer commit would look like a fix.
+ */
 export const findPossibleFix = (run: DeployRun, { rolledBackFrom }: EvaluatedStack): FleetSnapshot | null =>
   rolledBackFrom ? null : (run.getNewest?.() ?? null);
 

@@ -20,7 +20,10 @@ import { showProgress } from './report-waiting.ts';
 export const isStoppedByHand = ({ store }: Dependencies, stack: string): boolean =>
   store.holds(stack).some(({ kind }) => kind === 'stopped');
 
-/** When `work` has succeeded, the deploy has the stack to itself again. */
+/**
+ * Runs `work`, the rehearsal, which may leave the live stack to other operations. When it has succeeded, the deploy has
+ * the stack to itself again.
+ */
 export async function withRehearsalTurn(
   { ctx, deps, stacks }: DeployRun,
   stack: string,

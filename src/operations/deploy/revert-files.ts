@@ -1,5 +1,5 @@
-// Reverts the project folder after a deploy that failed before it replaced any server, as after a failed migration.
-// Otherwise the old containers would see the failed revision's files through their bind mounts.
+// Reverts the project folder after a deploy that failed before it replaced any long-running service, as after a failed
+// migration. Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault } from '../../core/fault.ts';
 import { listSources } from '../../core/state/desired.ts';
@@ -20,7 +20,7 @@ export async function revertProjectFiles(run: DeployRun, name: string): Promise<
   try {
     await revertOrWarn(run, name, evaluated);
   } catch {
-    // Even the event could not be stored, as on a full disk. This must not hide the deploy's own error.
+    // Even the warning event could not be stored, as on a full disk. This must not hide the deploy's own error.
   }
 }
 
@@ -73,8 +73,8 @@ function hasReplacedServers(applied: EvaluatedStack, failed: EvaluatedStack): bo
 }
 
 /**
- * Lists the changed mounts of the servers that a pre hook has started again, as when it undoes its scaling. They have read
- * the failed revision's files, so they need the same repair as after an edit.
+ * Lists the changed mounts of the long-running services that a pre hook has started again, as when it undoes its
+ * scaling. They have read the failed revision's files, so they need the same repair as after an edit on the host.
  */
 async function listExposedSources(
   ctx: OperationContext,

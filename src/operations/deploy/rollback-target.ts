@@ -21,7 +21,9 @@ export interface RollbackTarget {
   /** The revision that the rollback leaves. */
   readonly from: string;
   readonly commit: string;
-  /** The deploy to return to, with its images. Absent if the deployed images or the tags apply. */
+  /**
+   * The deploy to return to, with its images. If it is absent, the rollback uses the deployed images or the image tags.
+   */
   readonly version?: DeployedVersion | undefined;
 }
 
@@ -29,7 +31,10 @@ export interface RollbackTarget {
 export const hasChangedNothing = (attempt: Attempt | null, code = attempt?.lastFault?.code): boolean =>
   !attempt?.touched && listOwedPhases(attempt).length === 0 && code !== 'HOOK_FAILED';
 
-/** `newest` is git's newest commit. Without `to`, it throws NOT_FOUND if there is no version to return to. */
+/**
+ * Returns the target for the commit `to`, or by default the version before the one that runs. `newest` is git's newest
+ * commit. Without `to`, it throws NOT_FOUND if there is no version to return to.
+ */
 export async function findRollbackTarget(
   ctx: OperationContext,
   stack: string,
@@ -106,7 +111,10 @@ async function listCandidates(
   return [...reverted, ...(isLost ? [] : [current]), ...older];
 }
 
-/** Leaves out the versions whose commit is lost, and those that would deploy the same as the version at `index`. */
+/**
+ * Lists the versions older than the one at `index`. The list starts at the first one whose commit still exists and that
+ * would deploy something different.
+ */
 async function listOlderVersions(
   ctx: OperationContext,
   stack: string,

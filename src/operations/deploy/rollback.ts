@@ -27,7 +27,10 @@ import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 
-/** Returns false if there is nothing to undo or no revision to return to, or if an outage caused the failure. */
+/**
+ * Records the rollback of a failed deploy. Returns false if there is nothing to undo or no revision to return to, or if
+ * an outage caused the failure.
+ */
 export async function recordAutomaticRollback(
   ctx: OperationContext,
   evaluated: EvaluatedStack,
@@ -48,7 +51,8 @@ export async function recordAutomaticRollback(
   if (!evaluated.rolledBackFrom && (existing?.isHeld || (existing?.request && isRejectedBy(existing, evaluated))))
     return true;
   const { service } = fault.data;
-  // An image update of a revision that already replaces a rejected one must not bring the rejected one back.
+  // If an image update fails while the stack is already rolled back, keep the existing record, so that the revision
+  // that it rejected does not come back.
   const earlier = isImageOnly && evaluated.rolledBackFrom ? existing : null;
   state.stack.rollbacks.put(evaluated.name, {
     ...(earlier ?? {
@@ -78,7 +82,10 @@ export async function recordAutomaticRollback(
   return true;
 }
 
-/** Returns who asked for the rollback that this deploy carries out. A retry or a resync may start it before their trigger arrives. */
+/**
+ * Returns who asked for the rollback that this deploy carries out. The deploy's own trigger may not tell, because a
+ * retry or a resync may start the deploy before the requester's trigger arrives.
+ */
 export function findRollbackRequester(
   state: State,
   { name, rolledBackFrom, applied, attempt, diff }: EvaluatedStack,
@@ -107,7 +114,10 @@ export function assertNotRestoring(deps: Dependencies, stack: string): void {
     throw new Fault(restore.code, `stack ${stack} is blocked: ${restore.reason}`, { data: { stack, ...restore.data } });
 }
 
-/** When signatures are required, only the ancestors of the accepted commit are covered by one. */
+/**
+ * Throws if commits must be signed and the rollback's target is not an ancestor of the accepted commit, because only
+ * those ancestors are covered by a signature.
+ */
 export async function assertAcceptedTarget(
   { deps: { trust, source } }: OperationContext,
   accepted: FleetSnapshot,
@@ -160,7 +170,7 @@ export async function recordManualRollback(
     ...(earlier ? { images: earlier.images } : {}),
     ...(earlier?.digest === rejected.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });
-  // The rollback is the newer decision, so it replaces the restore's hold. It keeps git's version out as well.
+  // The rollback is the newer decision, so it replaces the restore's hold. Like that hold, it keeps git's version out.
   if (restored) store.deleteHold(stack, restored.kind, restored.service);
   resetOneShotAttempts(ctx.deps, stack);
   rejectImages(ctx.deps, stack, Object.fromEntries(replaced));
@@ -174,7 +184,10 @@ export async function recordManualRollback(
   return { from, to: commit };
 }
 
-/** Returns the hold that a rollback has to wait for. It does not wait for that of a finished restore, but ends it. */
+/**
+ * Returns the hold that a rollback has to wait for. The hold after a finished restore does not count, because a
+ * rollback ends it.
+ */
 export const findPostponingHold = ({ store, clock }: Dependencies, stack: LoadedStack): Hold | null =>
   selectActiveHold(
     stack,

@@ -16,7 +16,10 @@ interface RunningBuild {
   readonly content: string;
 }
 
-/** Call this before the build, because the containerd store deletes an image that loses its tag. */
+/**
+ * Reads the content digests of the built images that the services run now. Call this before the build, because the
+ * containerd store deletes an image that loses its tag.
+ */
 export async function readRunningBuilds(
   { deps }: OperationContext,
   { name, resolved: { desired }, index, applied }: EvaluatedStack,

@@ -29,7 +29,7 @@ export function listDeployedVersions(deps: Dependencies, stack: string): readonl
   return applied ? (deps.state.stack.deployedVersions.get(stack) ?? rebuildVersions(deps, applied)) : [];
 }
 
-/** Also finds a version that was rejected, or that is too old for the list. */
+/** Looks up a version that was deployed before, even if a rollback rejected it or it is too old for the stored list. */
 export function findDeployedVersion(
   deps: Dependencies,
   stack: string,
@@ -50,7 +50,10 @@ export function keepDeployedVersions(deps: Dependencies, stack: string): void {
   if (applied) deployedVersions.put(stack, rebuildVersions(deps, applied));
 }
 
-/** Call this before `after` is stored as the applied record, and while its attempt still exists. */
+/**
+ * Updates the list of versions after a successful deploy. Call this before `after` is stored as the applied record, and
+ * while the deploy's attempt still exists.
+ */
 export async function recordDeployedVersion(deps: Dependencies, after: Applied, isNewVersion: boolean): Promise<void> {
   const { stack } = after;
   const operation = deps.store.attempt(stack)?.operation;

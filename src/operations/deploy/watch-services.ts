@@ -23,7 +23,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
 import { isStoppedByHand } from './rehearsal-turn.ts';
 
-/** Most steps end sooner, and so cost no further engine call. */
+/** How often the services are checked during a step. Most steps end sooner, and so cost no further engine call. */
 const INTERVAL_MS = 2_000;
 
 /** These steps can take hours and replace no container, so even the services that the commit changes are healed. */
@@ -46,7 +46,7 @@ export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<De
   };
 }
 
-/** Never throws, because the deploy does not depend on it. */
+/** Checks and heals the stack's services until `ended` aborts. It never throws, as the deploy does not depend on it. */
 async function watch(run: DeployRun, ctx: StepContext, name: string, step: string, ended: AbortSignal): Promise<void> {
   const { clock, redact } = run.deps;
   while (!ended.aborted)
@@ -65,7 +65,8 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
         }
       }
       if (planHeal(run, sampled, converging) === null) continue;
-      // A sample has the networks and images of the step's start, which is not enough to act on.
+      // Observe the whole stack before healing. The quick health check above still has the networks and images from the
+      // start of the step.
       const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
       const heal = ended.aborted ? null : planHeal(run, current, converging);
       if (heal) await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));

@@ -5,7 +5,10 @@ import { isStoppedDeliberately } from '../../core/status/stop-grace.ts';
 import { findActivityInTheWay } from '../../state/activities.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** `containers` are those of the stack. Without them, the services that a hook's job may have stopped are missing. */
+/**
+ * Lists the services that a running backup or its hooks have stopped. Pass the stack's `containers` to include the
+ * services that a hook's job may have stopped.
+ */
 export function listBackupStops(
   deps: Dependencies,
   stack: string,

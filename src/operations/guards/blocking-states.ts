@@ -23,7 +23,10 @@ import { hasUnfinishedWork, isHalfDeployed } from './unsettled-states.ts';
 
 export interface GuardSubject {
   readonly stack: string;
-  /** The request that runs the operation. Its own claim and move do not block it. */
+  /**
+   * The ID of the request that runs the operation. A request's own reservation of the stack, or move, does not block
+   * it.
+   */
   readonly request?: string | null | undefined;
   /** The version whose mounts the operation opens. */
   readonly desired?: Desired;
@@ -39,7 +42,7 @@ export interface GuardSubject {
 
 export interface Blocker {
   readonly code: FaultCode;
-  /** The status of a stack that waits shows this too. */
+  /** Why the stack is blocked. The text appears in the error, and in the status of a stack that waits. */
   readonly reason: string;
   readonly data: FaultData;
   readonly sinceMs?: number;
@@ -86,13 +89,16 @@ function detectRestore(deps: Dependencies, { stack, restoring }: GuardSubject): 
   return { code: 'LOCK_HELD', reason, data: { cure: KEEP_RUNNING }, sinceMs: restore.startedAtMs };
 }
 
-/** This also covers the times between a request's steps and after a crash, when it holds no lease. */
+/**
+ * Detects a running request that changes the stack. This also covers the times between the request's steps and after a
+ * crash, when it holds no lease.
+ */
 function detectClaim(deps: Dependencies, subject: GuardSubject): Blocker | null {
   const ids = listIntents(deps, (work) => listChangedStacks(work).includes(subject.stack));
   return findRunningRequest(deps, ids, subject);
 }
 
-/** Only the source of a move is in this state. */
+/** Detects a running request that moves the stack away. The move's target stack is not blocked by this. */
 function detectMove(deps: Dependencies, subject: GuardSubject): Blocker | null {
   const ids = listIntents(deps, ({ operation, plan }) => operation === 'move' && plan.stack === subject.stack);
   const stoppedBy = getActiveMove({ deps }, subject.stack);
@@ -113,7 +119,10 @@ function findRunningRequest({ trust }: Dependencies, ids: readonly string[], sub
   return { code: 'LOCK_HELD', reason: `request ${id} is running`, data: { cure } };
 }
 
-/** The record outlasts a move that ended without a result, whose target may be running. */
+/**
+ * Detects a stack that a move has stopped. That record outlasts a move that ended without a result, because the move's
+ * target may be running.
+ */
 function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject): Blocker | null {
   const move = getActiveMove({ deps }, stack);
   if (move === null || move === request) return null;
@@ -132,7 +141,10 @@ function detectReplacement(deps: Dependencies, { stack }: GuardSubject): Blocker
   return { code: 'USAGE', reason: `${replacedBy} has taken its place, and both would accept writes`, data };
 }
 
-/** Only a commit that declares both copies says that the old one may run next to its replacement. */
+/**
+ * Detects a replaced stack whose replacement is not declared in git yet, or that a running request still changes. Only
+ * a commit that declares both stacks says that the old one may run next to the new one.
+ */
 function detectPendingReplacement(deps: Dependencies, subject: GuardSubject): Blocker | null {
   const replacedBy = findReplacement(deps, subject.stack);
   if (replacedBy === null) return null;
@@ -158,7 +170,7 @@ function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject)
   return null;
 }
 
-/** Without `stack`, lists those of the whole fleet. */
+/** Lists the running jobs of the stack, or of the whole fleet if `stack` is omitted. */
 export const listRunningJobs = ({ state }: Pick<Dependencies, 'state'>, stack?: string): readonly RunningJob[] =>
   state.stack.jobs.list(stack === undefined ? '' : toJobId(stack, '')).flatMap(({ running }) => running ?? []);
 

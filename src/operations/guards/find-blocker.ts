@@ -6,18 +6,20 @@ import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } 
 const JOB_BLOCKERS = ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch', 'backup'] as const;
 
 /**
- * The first state of a row that applies is reported. Every operation that takes a lease also waits while a restore
- * switches data that the stack shares, because `acquireLeases` refuses that lease.
+ * For each operation, the states that block it. The first one that applies is reported. Every operation that takes a
+ * lease also waits while a restore replaces data that the stack shares, because `acquireLeases` refuses that lease.
  */
 export const BLOCKED_BY = {
-  // A new version would invalidate the stored plan of a claimed request, whose approvals are already spent.
+  // `claim` means that a request is running. A new version would invalidate that request's stored plan, whose approvals
+  // are already spent.
   deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
   prune: ['restore', 'move', 'claim', 'rehearsal', 'backup', 'job'],
   // A request waits for running jobs before it is claimed for execution. The claim then keeps new jobs out.
   job: JOB_BLOCKERS,
-  // An operator may need a job to repair these two states, but a schedule would run it blindly.
+  // An operator may need to run a job to repair a half-deployed stack or unfinished work, but a schedule would run it
+  // blindly.
   'scheduled-job': [...JOB_BLOCKERS, 'half-deployed', 'unfinished-work'],
-  // These leave the deployed version as it is, so a claim does not block them.
+  // The following operations leave the deployed version as it is, so a running request (`claim`) does not block them.
   revert: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'backup'],
   heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'stopped-for-backup'],
   // Unlike a heal, a repair changes only some services, and leaves the record of an unfinished deploy as it is.
@@ -31,10 +33,11 @@ export const BLOCKED_BY = {
   resume: ['restore', 'move', 'replacement-pending'],
   'resolve-files': ['restore', 'rehearsal', 'backup'],
   restore: ['restore', 'rehearsal', 'backup', 'job'],
-  // These run inside an operation that has passed its own row and holds the lease. Every deploy and heal has such a step.
+  // These steps run inside an operation that has passed its own check in this table and holds the lease. Every deploy
+  // and heal has such a step.
   'deploy-step': ['switch'],
   'backup-step': ['stopped-for-move', 'switch'],
-  // A drill or rehearsal works on a copy.
+  // Nothing blocks a drill or rehearsal, because it works on a temporary stack and not on the live one.
   drill: [],
   // Crash recovery must wait for a running backup, whose hooks and stopped services look like those of a crashed one.
   'crash-recovery': ['backup'],
@@ -50,7 +53,7 @@ export function findBlocker(deps: Dependencies, operation: GuardedOperation, sub
   return null;
 }
 
-/** Throws LOCK_HELD, or USAGE if the stack is a replaced copy. */
+/** Throws LOCK_HELD if the operation is blocked, or USAGE if the reason is that another stack has replaced this one. */
 export function assertUnblocked(deps: Dependencies, operation: GuardedOperation, subject: GuardSubject): void {
   const blocker = findBlocker(deps, operation, subject);
   if (!blocker) return;

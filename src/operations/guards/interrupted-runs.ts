@@ -6,7 +6,10 @@ import type { Dependencies } from '../dependencies.ts';
 
 type RunDependencies = Pick<Dependencies, 'store' | 'state' | 'clock' | 'settings'>;
 
-/** The operations that hold the stack's lease, or name their run in an activity, for as long as their record is `running`. */
+/**
+ * The operations whose `running` record in the history can be checked: while it runs, each holds the stack's lease or
+ * names its run in an activity, the record of a running backup or rehearsal.
+ */
 const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
   'deploy',
   'heal',

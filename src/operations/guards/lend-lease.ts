@@ -7,9 +7,9 @@ import { ACTIVITY_POLL_MS } from './with-activity.ts';
 const RECLAIM_MS = 60 * 60_000;
 
 /**
- * Releases the stack's lease during `work`. The caller must have an activity with `isInTheWay`, so that nothing deploys
- * the stack meanwhile. The lease is taken back even after a cancellation, because the operation needs it in order to
- * record its end.
+ * Releases the stack's lease during `work`. The caller must have registered its work as an activity with `isInTheWay`
+ * (see with-activity.ts), so that nothing deploys the stack meanwhile. The lease is taken back even after a
+ * cancellation, because the operation needs it in order to record its end.
  */
 export async function withoutLease<T>(deps: Dependencies, stack: string, work: () => Promise<T>): Promise<T> {
   const { heldLeases } = deps.state;

@@ -39,7 +39,10 @@ export function cancelForRemedy(deps: Dependencies, { stack, operation, name, en
   return true;
 }
 
-/** Returns whether it has cancelled anything. What the caller has observed of the stack is out of date then. */
+/**
+ * Cancels the backup or rehearsal that blocks the urgent work, and waits for it to end. Returns whether it cancelled
+ * anything, in which case the caller must observe the stack again.
+ */
 export async function makeWay(deps: Dependencies, remedy: Remedy, { signal, note }: WaitOptions): Promise<boolean> {
   const { clock } = deps;
   const { stack, operation } = remedy;

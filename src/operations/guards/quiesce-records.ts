@@ -7,7 +7,7 @@ import type { OperationContext } from '../context.ts';
 export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
   [...state.stack.quiesced.entries().keys()].filter((stack) => state.stack.moveMarkers.get(stack) === null);
 
-/** Also reads the older format, which stored only the move's ID. */
+/** Returns the record of the move that has stopped the stack, or null. A stored plain string is the move's ID alone. */
 export function getMoveMarker({ deps: { state } }: Pick<OperationContext, 'deps'>, stack: string): MoveMarker | null {
   const stored = state.stack.moveMarkers.get(stack);
   return typeof stored === 'string' ? { move: stored, starts: {} } : stored;

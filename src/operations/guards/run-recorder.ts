@@ -24,7 +24,7 @@ export class RunRecorder {
     return this.#record?.outcome === 'running';
   }
 
-  /** Call this before the first mutation. */
+  /** Stores the run as `running`. Call this before the operation changes anything. */
   start({ id, changes = [], hooks, ...subject }: RunStart): RunRecord {
     const { store, clock, isCopy } = this.#deps;
     this.#record = {

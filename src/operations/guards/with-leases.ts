@@ -9,8 +9,9 @@ import type { Dependencies } from '../dependencies.ts';
 import { closeRunsUnderLease } from './interrupted-runs.ts';
 
 /**
- * Throws LOCK_HELD if a stack is locked. When a lease is lost, the signal of `work` aborts, the fenced ports refuse its
- * mutations, and the call throws LOCK_HELD whatever `work` made of those errors.
+ * Runs `work` under the stacks' leases, and throws LOCK_HELD if a stack is locked. When a lease is lost, the signal of
+ * `work` aborts, the ports refuse its calls that change something, and this function throws LOCK_HELD even if `work`
+ * caught those errors.
  */
 export async function withLeases<T>(
   deps: Dependencies,
@@ -43,7 +44,8 @@ function publishLoss(deps: Dependencies, { stack: name, lost }: StackLease): voi
 async function runUntilLost<T>(cancel: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const lost = AbortSignal.any(listCurrentLeases().map((lease) => lease.lost));
   const interrupted = cancel ? AbortSignal.any([lost, cancel]) : lost;
-  // The abort is forwarded under the leases, so that the cleanup that its listeners start is fenced too.
+  // Forward the abort in the context of the current leases, so that any cleanup that its listeners start is also
+  // refused once a lease is lost.
   const controller = new AbortController();
   const abort = bindToCurrentLeases(() => controller.abort(interrupted.reason));
   interrupted.addEventListener('abort', abort);

@@ -1,4 +1,4 @@
-// The gate that operations on stacks pass: it checks the guards, takes the lease and records the run.
+// The common entry to operations on stacks: it checks that nothing blocks them, takes the lease and records the run.
 
 import { asFault, type FaultCode } from '../../core/fault.ts';
 import type { LeaseSharing } from '../../state/leases.ts';
@@ -16,7 +16,7 @@ export interface GateEntry extends GuardSubject {
 
 export interface GateOptions extends LeaseSharing {
   readonly signal: AbortSignal | undefined;
-  /** By default, those of the entries' stacks. */
+  /** The leases to take. By default, those of the entries' stacks. */
   readonly leases?: readonly string[];
 }
 
@@ -31,10 +31,11 @@ export async function withGate<T>(
     const restoring = listUnfinishedRestores(deps);
     for (const entry of entries) assertUnblocked(deps, entry.operation, { ...entry, restoring });
   };
-  // A blocker says more than the lease that it holds, so it is reported first.
+  // Check before taking the leases, because an error that names the blocking work says more than "the stack is locked".
   check();
   return withLeases(deps, leases, { isBesideActivities: entries.length > 0, ...options }, (signal) => {
-    // Another process may have claimed the stack since. It does that under the lease, so this answer holds.
+    // Check again, because another process may have reserved the stack since. It needs the lease for that, so this
+    // answer stays valid.
     check();
     return work(signal);
   });

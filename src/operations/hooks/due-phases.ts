@@ -60,7 +60,10 @@ export const determineDeployOperation = (
 export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null): DuePhases =>
   selectDeployPhases(collectDeployFacts(evaluated, attempt));
 
-/** The safeguards belong to `pre_update`, and are due as long as it is. */
+/**
+ * Returns the safeguards, the rehearsal and backup before an update, that are still due. They belong to `pre_update`,
+ * and are due as long as that phase is, unless the update cannot affect the data.
+ */
 export const findDueSafeguards = (evaluated: EvaluatedStack, attempt: Attempt | null): Safeguards =>
   evaluated.safeguards &&
   findDuePhases(evaluated, attempt).before.includes('pre_update') &&

@@ -22,8 +22,8 @@ export function isHarmlessUpdate(evaluated: EvaluatedStack, attempt: Attempt | n
   const { stack, snapshot, applied, resolved, diff, images } = evaluated;
   if (!applied || attempt?.touched || hasImageUpdates(images)) return false;
   const restarts = diff.changes.filter(({ repair }) => repair !== 'signal');
-  // A service without a pinned image follows its tag, which may have moved. On Swarm, only an image from a registry can
-  // be pinned, so a service that had no pin before counts as unchanged.
+  // A service that is not pinned to an exact image follows its tag, which may have moved. On Swarm, only an image from
+  // a registry can be pinned, so a service that was not pinned before counts as unchanged.
   const keepsImage = (service: string): boolean =>
     images.pins[service] !== undefined || (resolved.desired.swarm !== undefined && !applied.images?.[service]);
   if (!restarts.every(({ cause, service }) => RELABEL_CAUSES.includes(cause) && keepsImage(service))) return false;

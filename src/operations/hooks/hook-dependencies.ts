@@ -34,8 +34,9 @@ import { createRuntimePorts } from './runtime-ports.ts';
 import { isOneShot } from './validate-references.ts';
 
 /**
- * Builds the dependencies for a run whose commit can no longer be read or resolved. They can count, stop and start
- * containers, but they create nothing from that commit and start no jobs.
+ * Builds the dependencies for a hook run whose commit can no longer be read or resolved, so that its replica counts can
+ * still be restored. They can count, stop and start containers, but they create nothing from that commit and start no
+ * jobs.
  */
 export function createRestoreOnlyDeps(
   parent: OperationContext,
@@ -203,7 +204,10 @@ export function createHookDeps(
 
 const LOOPBACK = /^(?:localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
 
-/** The controller sends the request, so one to loopback reaches whatever has that port on the controller's host. */
+/**
+ * Refuses a hook's HTTP request to a loopback address that would miss the stack's node, or that a confined stack may
+ * not reach. The controller sends the request, so it arrives at whatever has that port on the controller's host.
+ */
 export async function assertReachesNode(
   deps: Dependencies,
   { stack, services }: Desired,

@@ -34,7 +34,10 @@ export function computeHooksDigest(stack: LoadedStack): string {
   return digest;
 }
 
-/** Changes with any commit that may fix the stack. `sourceDigest` alone misses the hooks of an app's instance. */
+/**
+ * Returns a digest that changes with any commit that may fix the stack. `sourceDigest` alone misses the hooks of a
+ * stack that is made from an app.
+ */
 export const digestDeclaration = (stack: LoadedStack): string => `${stack.sourceDigest}/${computeHooksDigest(stack)}`;
 
 interface Subject extends Pick<EvaluatedStack, 'stack' | 'snapshot' | 'resolved'> {
@@ -81,7 +84,10 @@ export async function computeStackVersion(
 
 const LINK_MODE = '120000';
 
-/** Where it would take Compose or a link's target to tell which files a job reads, all of the stack's files count. */
+/**
+ * Lists digests of the files that a job reads. If only Compose or a symlink's target could tell which files those are,
+ * all of the stack's files count.
+ */
 function listJobInputs({ stack, resolved, jobServices }: Subject, job: ContainerJob): readonly string[] {
   const { layout, files, sourceDigest } = stack;
   const service = jobServices?.get(job.service ?? '');

@@ -1,5 +1,5 @@
-// Prepares the project that a job inherits from. The deploy has done that unless the job's service gets no container,
-// because its profile is not enabled or it has no replicas.
+// Prepares the Compose project from which a job takes its service's settings. The deploy has already done that unless
+// the service gets no container, because its profile is not enabled or it has no replicas.
 
 import { editModel } from '../../core/compose/edit-model.ts';
 import { parseEscapedProject, parseProject } from '../../core/compose/project.ts';

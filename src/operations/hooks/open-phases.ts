@@ -30,7 +30,7 @@ export function recordPhaseProgress({ state }: Dependencies, result: HookResult)
   else state.stack.openPhases.put(id, withResults(open, result.state));
 }
 
-/** Lists the open phases that are due and that no request or restore will end. */
+/** Lists the post phases that operations still owe, that are due, and that no running request or restore will end. */
 export const listAbandonedPhases = (deps: Dependencies, only?: string): readonly OpenPhase[] =>
   deps.state.stack.openPhases
     .list(only === undefined ? '' : `${only}/`)

@@ -78,7 +78,8 @@ export async function resumeInterruptedHooks(
   };
   const supervise = (handle: HookHandle, { run }: HookState): Promise<HookResult> => {
     const stack = declared.get(runKey(run))?.stack;
-    // Only a deploy's attempt remembers a post phase that was cut short.
+    // Let a newer commit cut the phase short only if it belongs to a deploy, because only a deploy's stored attempt
+    // remembers that a post phase is still owed.
     if (!stack || run.operation === 'restore' || !isRunOf(deps.store.attempt(run.stack), run)) return handle.result;
     return supervisePhase(ctx, handle, {
       stack,
@@ -112,7 +113,7 @@ export async function resumeInterruptedHooks(
     },
     { signal: options.signal, decide, supervise },
   );
-  // A run that is only retrying its restore has already reported its failure.
+  // A run that is only trying again to restore its replica counts has already reported its failure.
   const alreadyReported = new Set(
     unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
   );

@@ -24,7 +24,10 @@ export function summarizeRun({ run, ended, records, actions }: HookState): strin
   ].join('');
 }
 
-/** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
+/**
+ * Deletes a hook run from the journal, unless it failed to restore the replica counts: the next try needs the stored
+ * counts.
+ */
 export function clearHookRun(ctx: OperationContext, result: HookResult): void {
   recordPhaseProgress(ctx.deps, result);
   if (result.outcome !== 'restoreFailed') ctx.deps.state.hookJournal.clear(runKey(result.state.run));

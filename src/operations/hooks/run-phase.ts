@@ -42,10 +42,12 @@ export async function runPhase(
   const { stack, snapshot, resolved } = subject;
   const { actions: declared, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
   const due = options.remainder?.actions ?? declared;
-  // A request would reach a live address. A rehearsal lists it as not exercised, and a drill fails.
+  // Skip HTTP actions in a rehearsal's or drill's temporary stack, because they would reach a live address. A rehearsal
+  // lists them as not exercised, and a drill fails.
   const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(due) : due;
   if (actions.length === 0) return null;
-  // An action may print the environment of a container that an earlier process deployed.
+  // Register the deployed secrets for redaction, because an action may print the environment of a container that an
+  // earlier process deployed.
   await hideDeployedSecrets(ctx.forStack(stack), stack.name);
   const stopIfSuspended = (): void => {
     if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);

@@ -1,10 +1,13 @@
-// Finds the safeguards of a stack's updates, which depend on whether the stack has backups.
+// Finds the safeguards of a stack's updates, which are the rehearsal and the backup before each update. They depend on
+// whether the stack has backups.
 import { findSafeguards, type Safeguards } from '../../core/hook/safeguards.ts';
 import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { State } from '../../state/state.ts';
 
-/** The schedule counts too, because the record of the last backup is lost with the state. */
+/**
+ * Whether the stack has backups. A schedule counts too, because the record of the last backup is lost with the state.
+ */
 export const hasBackups = (state: State, stack: LoadedStack): boolean =>
   stack.backup?.schedule !== 'never' && (state.stack.lastBackups.get(stack.name) !== null || hasSchedule(state, stack));
 

@@ -29,7 +29,10 @@ export interface PendingDeploy {
   beginChange(evaluated: EvaluatedStack, service: string): Promise<void>;
 }
 
-/** Returns the services that it tried to start. One that fails is only noted, because the job may not need it. */
+/**
+ * Starts the services that the job depends on, and returns those that it tried to start. One that fails is only noted,
+ * because the job may not need it.
+ */
 export async function startDependencies(
   ctx: OperationContext,
   subject: HookSubject,

@@ -15,7 +15,10 @@ export interface CaptureInput {
   /** The stack's `volumes.exclude`. A cold backup ignores it, except for data that the stack does not own. */
   readonly optOuts: readonly string[];
   readonly mounts: readonly LiveMount[];
-  /** Missing data must not block the restore that brings it back, and a failed first deploy may not have created it. */
+  /**
+   * Set if missing data is skipped instead of failing the backup. It must not block the restore that brings it back,
+   * and a failed first deploy may not have created it.
+   */
   readonly skipsMissing: boolean;
   readonly signal: AbortSignal;
 }
@@ -39,7 +42,7 @@ export interface DataLocation {
   /** The volume's name on the engine, or the absolute path that is mounted. */
   readonly source: string;
   readonly mounts: readonly LiveMount[];
-  /** Null for what holds no data, such as a socket. */
+  /** Whether the backup covers this location, and why. It is null for a mount that holds no data, such as a socket. */
   readonly verdict: Verdict | null;
   readonly capture?: BackupSource;
   /** The change that would get uncovered data into the archive. */
@@ -50,7 +53,10 @@ export const CAPTURED: Verdict = { status: 'captured', reason: 'archived', detai
 
 export const excluded = (reason: string, detail: string): Verdict => ({ status: 'excluded', reason, detail });
 
-/** The help offers both ways out: the `inclusion`, and an exclusion on purpose. */
+/**
+ * Builds the verdict for data that the backup misses. Its help tells the user to include the data, as `inclusion`
+ * describes, or to exclude it on purpose.
+ */
 export const leaveUncovered = (
   location: BackupDataSource,
   reason: string,

@@ -4,7 +4,10 @@ import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import { findSealedIn, type SealedFile } from '../../archive/sealed-files.ts';
 import { type BackupSource, escapeTarGlob } from './data-location.ts';
 
-/** `sealed` has each file under every repository path at which a restore must write it. */
+/**
+ * Excludes the encrypted host files from each folder's payload. The returned `sealed` has each such file under every
+ * repository path at which a restore must write it.
+ */
 export function excludeSealedFiles(
   sources: readonly BackupSource[],
   hostFiles: readonly SealedFile[],

@@ -8,7 +8,10 @@ import type { Dependencies } from '../../dependencies.ts';
 
 type Host = Pick<Dependencies, 'hostFiles' | 'settings' | 'archives'>;
 
-/** Mounted data is on the node, even below a path such as the overlay, which `hostFiles` looks up on the controller. */
+/**
+ * Returns access to the node's file system, where mounted data always is. `hostFiles` itself would look up some paths,
+ * such as those in the overlay, on the controller.
+ */
 export const getNodePaths = async ({ hostFiles }: Pick<Host, 'hostFiles'>): Promise<HostPaths> =>
   (await hostFiles.getSides?.())?.node ?? hostFiles;
 

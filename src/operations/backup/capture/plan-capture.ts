@@ -41,7 +41,10 @@ export interface CapturePlan {
   readonly locations: readonly DataLocation[];
   /** Null without `dump` and `restore` jobs. */
   readonly jobs: DumpJobPlan<DataLocation> | null;
-  /** Returns the plan in which dumps take the place of these folders. */
+  /**
+   * Returns a new plan that does not read the contents of `folders`, because a restore refills them from database
+   * dumps.
+   */
   withRebuilt(folders: readonly RebuiltFolder[]): CapturePlan;
 }
 
@@ -80,7 +83,8 @@ export async function planCapture(
   const jobs = hasDumpJobs(settings)
     ? planDumpJobs(subject.stack, settings, model, listStorage(settings, first.locations))
     : null;
-  // This applies only to the stack's own dump jobs. The restore of an app rebuilds all of its excluded volumes instead.
+  // List the data that a restore refills from the stack's own dump jobs. An app's jobs need no such list, because the
+  // restore of an app rebuilds all of its excluded volumes.
   const rebuilt = jobs && hasDumpJobs(subject.stack.backup) ? jobs.rebuilt : [];
   const { locations, volumes } =
     rebuilt.length === 0 ? first : await select(including(input, first.locations, rebuilt));

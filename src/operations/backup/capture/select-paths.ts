@@ -46,7 +46,8 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
   const decrypted = getDecryptedDir(input.deps.settings.stateDir, input.subject.stack.name);
   const tree = getTreeDir(input.deps.settings.stateDir, input.subject.stack.name);
   const { folders = {} } = input.deps.state.stack.generations.get(input.subject.stack.name) ?? {};
-  // A container may still mount a folder that a generation has replaced. Both would be restored to the same path.
+  // Skip decrypted files, and any folder whose data has been replaced by a new folder (a generation), as after a
+  // restore. A container may still mount the old folder, and both would be restored to the same path.
   const binds = input.mounts.filter(
     ({ kind, source }) =>
       kind === 'bind' && !isWithin(source, decrypted) && !Object.hasOwn(folders, relative(tree, source)),
@@ -68,7 +69,8 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
       continue;
     }
     const inside = relative(outerPath, hostPath);
-    // The payload lacks everything below an excluded mount.
+    // A mount below an excluded mount counts as excluded too, because the outer folder's payload lacks that whole
+    // subtree.
     const [, skipped] =
       [...locations].find(
         ([path, { verdict }]) =>
@@ -102,12 +104,14 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
     return { type, hostPath, path, location: { kind: 'bind', name, written }, mounts };
   };
   const { overlay } = deps.hostFiles;
-  // A deploy pins its overlay paths before it starts containers, so the pins also cover a deploy that failed.
+  // A deploy records ("pins") the overlay paths that it uses before it starts containers, so these records also cover a
+  // deploy that failed.
   const pinned = [...(resolved.desired.overlay?.paths ?? []), ...readPins(deps.state, stack.name).keys()];
   const inOverlay = pinned.find((path) => overlay !== null && cleanPath(join(overlay, path)) === hostPath);
   if (inOverlay !== undefined) return inRepository('overlay-path', inOverlay);
   const copies = join(tree, archivedHostPath('/'));
-  // The settings of a copy still name the host path of the original.
+  // A stack made from another stack's archive keeps that stack's host paths inside its own project files. Its backup
+  // settings still name the original host path, so that is the name to match.
   if (hostPath.startsWith(copies)) {
     const location = { kind: 'host', name: `/${relative(copies, hostPath)}` } as const;
     return { type: 'project-path', hostPath, path: relative(tree, hostPath), location, mounts };
@@ -131,12 +135,15 @@ function classifyUnlocated(input: CaptureInput, { hostPath, location }: MountedP
   return leaveUncovered(location, 'node-unknown', fault.message, inclusion);
 }
 
-/** The folder's payload holds a link in place of the data that the link leads to. */
+/**
+ * Decides about a mount inside the backed-up folder `outerPath`. If the mount leads out of that folder through a
+ * symlink, it is not covered, because the folder's payload holds only the link.
+ */
 async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Decision> {
   const { deps } = input;
   const { hostPath, location } = mounted;
   if ((await (await getNodePaths(deps)).stat(hostPath).catch(() => null))?.kind === 'other') return { verdict: null };
-  // A cold backup ignores the selection of what the stack owns.
+  // A cold backup, which uses no dumps, ignores `volumes.exclude` for the stack's own data, but not for host paths.
   const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
   if (matchesAnyGlob(optOuts, location))
     return { verdict: excluded('excluded', `${location.kind} ${location.name} is excluded`) };
@@ -239,8 +246,9 @@ const tryStat = ({ deps }: CaptureInput, path: string) =>
   ]);
 
 /**
- * The operator may link a host or overlay path to another disk, and git may link a project path to another one. Returns
- * null for any other link, because a container could have made it.
+ * Returns the name under which a mounted path is archived. The operator may link a host or overlay path to another
+ * disk, and git may link a project path to another project path. Returns null for a path behind any other symlink,
+ * because a container could have made that link.
  */
 async function findPayloadName(input: CaptureInput, mounted: MountedPath, real: string): Promise<string | null> {
   const { deps, subject } = input;

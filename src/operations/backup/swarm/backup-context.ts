@@ -25,11 +25,20 @@ import {
 import { getRouteName, routePayloads } from './routed-payloads.ts';
 
 export interface SwarmBackup {
-  /** Its payloads throw the reason why a volume cannot be reached, when that volume is first used. */
+  /**
+   * A context whose `payloads` port acts on the node that holds each volume. If a volume cannot be reached, the reason
+   * is thrown when that volume is first used.
+   */
   readonly ctx: OperationContext;
-  /** An engine of the cluster that answers, which that of the stack's node need not while another manager stands in. */
+  /**
+   * An engine of the cluster that answers. The engine of the stack's own node may be down while another manager is
+   * used.
+   */
   readonly engine: OperationContext['deps']['engine'];
-  /** Call it before anything is stopped. A safety archive may hold an empty volume, which its restore is to fill. */
+  /**
+   * Throws if a source is missing on its node, or is empty there while another node has data for it. Call it before
+   * anything is stopped. A safety archive may hold such an empty volume, because its restore is about to fill it.
+   */
   checkSources(sources: readonly PayloadSource[], isSafety: boolean, note: (line: string) => void): Promise<void>;
   /** Call it after the read. Throws if Swarm has moved a task meanwhile. */
   assertUnmoved(sources: readonly PayloadSource[]): Promise<void>;
@@ -57,7 +66,7 @@ export async function openSwarmBackup(
   const routed = routePayloads((name) => requireLocation(located, name).holder, [...located.engines.contexts.values()]);
   const mounts = services.flatMap(({ spec }) => listVolumeMounts(spec.TaskTemplate));
   const inspectVolume: Payloads['inspectVolume'] = async (name, signal) =>
-    // Such a volume holds no data, so its node does not matter.
+    // A tmpfs volume holds no data, so its node does not matter.
     mounts.some((mount) => mount.Source === name && classifyVolume(mount) === 'tmpfs')
       ? { name, driver: 'local', driverOpts: { type: 'tmpfs' }, labels: {}, mountpoint: '', createdAt: '' }
       : routed.inspectVolume(name, signal);

@@ -8,7 +8,10 @@ import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { removeNodeVolume } from '../../runtime/swarm/data/cluster-volumes.ts';
 
-/** Throws if the volume has no known node. No call falls back to the manager, whose volume of that name is another one. */
+/**
+ * Returns the context of the node that holds a volume, and throws if that node is unknown. It never falls back to the
+ * manager, because a volume of the same name there is a different volume.
+ */
 export type FindHolder = (volume: string) => OperationContext;
 
 /** Returns the volume name or path by which the node of a location is looked up. */

@@ -17,18 +17,21 @@ import { excuseFailedOneShots, mayFail } from '../failed-one-shots.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
 
 /**
- * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something
- * is undoing them.
+ * The limit on rounds of repairs. One repair may reveal another, as when a started container lacks an alias. Needing
+ * more rounds means that something is undoing the repairs.
  */
 const MAX_ROUNDS = 3;
 
 /**
- * The settle step reports a container that exits right after starting. Starting it again would rerun a failing
- * migration.
+ * Whether a later round may make this change. A container that has exited right after starting is not started again,
+ * because that would rerun a failing migration. The settle step reports it instead.
  */
 const isRepeatable = (change: Change): boolean => change.repair !== 'start' || change.cause === 'never-started';
 
-/** Such a plan depends on containers of other stacks, which may have changed in this run or failed to. */
+/**
+ * Whether the stack's planned changes depend on containers of other stacks. Those may have changed in this run, or
+ * failed to, so the stack must be observed again.
+ */
 const isAffectedByOthers = (planned: EvaluatedStack | undefined): boolean =>
   planned !== undefined &&
   (planned.diff.changes.some(({ cause }) => cause === 'network-changed') ||

@@ -36,8 +36,8 @@ const toCheckResult = (actions: readonly string[]) => ({
 });
 
 /**
- * Runs before the files are written, because pulls are slow and often fail, and running containers see mounted files
- * immediately.
+ * The step that pulls images. It runs before the project files are written, because pulls are slow and often fail, and
+ * running containers see mounted files immediately.
  */
 export function pullImages(run: DeployRun): Step<DeployTarget> {
   return {
@@ -111,7 +111,8 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
         ctx.note(`keeping ${kept.join(', ')}: the new build is identical`);
         const reduced = await stackCtx.evaluator.keepBuilds(evaluated, kept, ctx.signal);
         reduceDeploy(run, ctx, reduced);
-        // A kept image that the engine has deleted is built once more if a new container needs it.
+        // An unchanged build keeps its earlier image. If the engine has deleted that image and a new container needs
+        // it, it is built once more.
         const { build: lost } = run.ctx.runtimeFor(reduced.stack).listRequiredImages(reduced, new Set());
         if (lost.length > 0) await build(reduced, lost);
       } finally {
@@ -121,7 +122,10 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
   };
 }
 
-/** The attempt was stored for the planned changes. If none of them is left, the deploy is no update and runs no hooks. */
+/**
+ * Updates the stored attempt after unchanged builds have removed some of the planned changes. If no change is left, the
+ * deploy is no update and runs no hooks.
+ */
 function reduceDeploy(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): void {
   const { store } = run.deps;
   setEvaluation(run, ctx, evaluated);

@@ -52,7 +52,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const conflict = await findConflictFault(deps, evaluated);
       if (conflict) throw conflict;
       await recordPreexistingFiles(stackCtx, evaluated);
-      // A running container reads a changed file without being created again.
+      // Record the secret values for redaction before the decrypted files are written, because a running container
+      // reads a changed file without being created again.
       if (deps.envelope && evaluated.resolved.desired.decrypted) await evaluated.resolved.keepSecrets(ctx.signal);
       await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true });
       await writeStandIns(deps, evaluated.resolved.desired, ctx.signal);
@@ -110,7 +111,7 @@ export async function rewriteAppliedFiles(
   return conflicts;
 }
 
-/** Removes what was kept for the containers that the deploy has replaced. */
+/** Removes the project files that were kept only for the old containers, which the deploy has now replaced. */
 export async function removeRetainedFiles(
   ctx: OperationContext,
   evaluated: EvaluatedStack,

@@ -24,7 +24,10 @@ async function loadDue(
   return { evaluated, ...findDueSafeguards(evaluated, run.deps.store.attempt(stack)) };
 }
 
-/** Runs before the files are written, so that a failure leaves the live stack as it is. */
+/**
+ * The step that rehearses the update. It runs before the project files are written, so that a failure leaves the live
+ * stack as it is.
+ */
 export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
   return {
     name: 'rehearse',
@@ -76,7 +79,10 @@ function judge(result: Rehearsal): Fault | null {
   });
 }
 
-/** A retry keeps the backup of the first attempt, whose hooks may have changed the data since. */
+/**
+ * The step that backs up before the update. A retry keeps the backup of the first attempt, because that attempt's hooks
+ * may have changed the data since.
+ */
 export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
   return {
     name: 'back-up',

@@ -16,7 +16,9 @@ import { excuseFailedOneShots } from '../failed-one-shots.ts';
 import { sortByCause } from '../failure-log.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
-/** The converge step ends with an observation. Up to this age, it serves as the first sample. */
+/**
+ * The converge step ends by observing the stack. Up to this age, that observation serves as the first health sample.
+ */
 const MAX_FIRST_SAMPLE_AGE_MS = 250;
 
 export const settledKey = planKey<Health>('settled');
@@ -96,8 +98,8 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
 }
 
 /**
- * Lists the services that did not work before the deploy, and that it leaves alone while it changes others. A heal is
- * never rolled back, so it waits for none.
+ * Lists the services that did not work before the deploy, and that it leaves alone while it changes others. The list is
+ * empty for a heal, because a heal is never rolled back.
  */
 function listUntouchedFailures({ stacks, deps, ctx }: DeployRun, stack: string): readonly string[] {
   const planned = stacks.get(stack);
