@@ -30,7 +30,10 @@ export function recordKeptStopped({ deps: { store } }: OperationContext, state: 
 const openPorts = (ctx: OperationContext, stack: EvaluatedStack): HookPorts =>
   createHookDeps(ctx, { ...stack, runningRevision: 'deployed' }, [], undefined).ports;
 
-/** Stops dependents first. Each service is recorded before its stop, so that a failure starts it again. */
+/**
+ * Stops the services until the deploy replaces them, dependents first. Each service is recorded before its stop, so
+ * that it is started again if the deploy fails.
+ */
 export async function stopUntilReplaced(
   ctx: OperationContext,
   planned: EvaluatedStack,
@@ -99,7 +102,10 @@ function isUnreplaced(ctx: OperationContext, current: EvaluatedStack, name: stri
   return isMissing(name) || (findAppliedRole({ applied, desired }, service) === 'running' && !images.updates[name]);
 }
 
-/** Returns false if a one-shot still works on the service's storage. */
+/**
+ * Starts the old version of a service again. Returns false, and starts nothing, if a one-shot still works on the
+ * service's storage.
+ */
 async function restoreService(
   ctx: OperationContext,
   current: EvaluatedStack,
@@ -132,8 +138,9 @@ async function restoreService(
 }
 
 /**
- * A dependency that started early may have failed only because the job had not run yet. Stopping it gives it a new start
- * in the deploy, without its restart backoff and failed health checks.
+ * Stops the services that were started for a pre hook's job and are down now. Such a service may have failed only
+ * because the job had not run yet. The deploy then starts it afresh, without its restart backoff and failed health
+ * checks.
  */
 export async function stopFailedDependencies(
   ctx: OperationContext,

@@ -50,10 +50,13 @@ export interface Supervision {
 }
 
 const POLL_MS = 500;
-/** Even an action that a commit has changed may be about to finish. */
+/** How long a running action may go on although a newer commit has changed it, because it may be about to finish. */
 const FIXED_ACTION_GRACE_MS = 5_000;
 
-/** Returns the result of a deploy's phase. A newer commit ends its waits, and an action that the commit corrects. */
+/**
+ * Waits for the result of a deploy's hook phase. If a newer commit arrives, the phase stops waiting, and a running
+ * action that the commit corrects is interrupted.
+ */
 export async function supervisePhase(
   { deps: { clock } }: OperationContext,
   handle: HookHandle,

@@ -13,7 +13,10 @@ import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
 import { RegistryImages } from '../runtime/swarm/registry-images.ts';
 import { applyVolumeOwners } from '../runtime/swarm/volume-owners.ts';
 
-/** On any other node, the job would get an empty volume of the same name. */
+/**
+ * Constrains a job to the Swarm node that holds its volumes. On any other node, the job would get an empty volume of
+ * the same name.
+ */
 export async function placeJob(
   ctx: OperationContext,
   spec: ServiceSpec,

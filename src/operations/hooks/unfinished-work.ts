@@ -10,7 +10,8 @@ import { listAbandonedPhases } from './open-phases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {
-  // The hooks and stopped services of a running backup are not interrupted, and it has finished all that was.
+  // Report nothing while a backup runs. Its own hooks and stopped services are not interrupted work, and it finished
+  // all earlier interrupted work when it began.
   if (findActivityInTheWay(ctx.deps, stack, 'backup')) return [];
   const unfinished = ctx.deps.state.hookJournal.all().filter(({ run }) => run.stack === stack);
   return [

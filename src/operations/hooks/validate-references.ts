@@ -22,8 +22,8 @@ const cache = new WeakMap<
 >();
 
 /**
- * Drops `manual` and `schedule` from the jobs. A temporary copy of a stack never runs such jobs, and may lack their
- * services.
+ * Drops `manual` and `schedule` from the jobs. A temporary stack, as for a drill or rehearsal, never runs such jobs,
+ * and may lack their services.
  */
 const withoutTriggers = (stack: LoadedStack): LoadedStack => ({
   ...stack,

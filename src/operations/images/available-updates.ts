@@ -39,14 +39,14 @@ export function listUndeployedFindings({ state, store }: Dependencies, stack: st
   const rejected = state.stack.rejectedImages.get(stack) ?? [];
   return findings.flatMap(([service, update]) => {
     const deployed = applied.images?.[service];
-    // A record without `images` is older than any finding.
+    // A deploy record that lists no images is older than any registry check, so the update counts as not deployed.
     const isCurrent =
       !applied.images || (deployed?.id === update.replaces && deployed.reference === update.pin.reference);
     return isCurrent ? { ...update, service, isRejected: rejected.includes(update.pin.id) } : [];
   });
 }
 
-/** Leaves out an image that was rolled back, as a deploy does. */
+/** Lists the image updates that wait to be deployed. It leaves out an image that was rolled back, as a deploy does. */
 export const listAvailableUpdates = (deps: Dependencies, stack: string): readonly AvailableUpdate[] =>
   listUndeployedFindings(deps, stack).flatMap(({ service, pin, foundAtMs, isRejected }) =>
     isRejected ? [] : { service, image: pin.reference, digest: formatImage(pin), foundAtMs },

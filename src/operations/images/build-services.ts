@@ -16,7 +16,7 @@ import { recordBuiltImages } from './built-images.ts';
 interface BuildProject {
   readonly stack: LoadedStack;
   readonly desired: Desired;
-  /** It must have the declared names of the images, not the pinned ones. */
+  /** The Compose model. It must name the images as they are declared, not by the exact IDs or digests of a deploy. */
   readonly model: Model;
 }
 

@@ -4,7 +4,7 @@
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Call this after a build, with the names that it gave its images. */
+/** Records the images of a build. Call this after the build, with the names that it gave its images. */
 export function recordBuiltImages(
   { state }: Dependencies,
   stack: string,

@@ -4,7 +4,9 @@ import { formatImage } from '../../core/state/image-pin.ts';
 import type { StatusEvent } from '../../core/status/status-events.ts';
 import type { ImageCheckResult } from './check-registry.ts';
 
-/** The caller redacts the messages. */
+/**
+ * Lists the events for the result of a registry check. Their messages may hold secrets, which the caller must redact.
+ */
 export function listCheckEvents(
   { name, onlyNotifiesOfImages }: LoadedStack,
   result: ImageCheckResult,

@@ -1,4 +1,5 @@
-// Checks the registry for moved tags on a stack's schedule or on request. It only stores what it finds; a normal deploy does the rest.
+// Checks the registry for moved tags, on a stack's schedule or on request. It only stores what it finds, and a normal
+// deploy does the rest.
 
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
@@ -14,7 +15,7 @@ import type { OperationContext } from '../context.ts';
 import { pullImage } from './fetched-images.ts';
 import { isFromRegistry } from './pulled-images.ts';
 
-/** A failed check does not wait for the next scheduled time, which may be a week away. */
+/** The delay before a failed check is repeated. The next scheduled time may be a week away. */
 const RETRY_MS = 15 * 60_000;
 const PULL_DEADLINE_MS = 30 * 60_000;
 
@@ -86,7 +87,8 @@ export async function checkRegistry(
     if (!current || !followsRegistry(service, current)) continue;
     const earlier = last?.updates[service.name];
     try {
-      // A Swarm service has a digest only if its registry named it.
+      // Skip an image that was built or loaded by hand. Swarm needs no such check, because a Swarm service has a digest
+      // only if its registry named it.
       if (!isSwarm && !(await isFromRegistry(ctx.deps, stack, current, readDigest))) {
         unfollowed.set(current.id, current);
         continue;
@@ -94,7 +96,7 @@ export async function checkRegistry(
       const newest = await readDigest(service.image);
       const digest = `${getRepository(service.image)}@${newest}`;
       if (isSameReference(digest, current.digest ?? '')) continue;
-      // On Swarm, each node pulls for itself.
+      // Pull the new image, except on Swarm, where each node pulls for itself.
       const pin = isSwarm ? createDigestPin(service.image, newest) : await pullByDigest(ctx, service, digest, signal);
       // The digest of a multi-platform image also changes when only another platform was rebuilt.
       if (pin.id === current.id) continue;

@@ -22,7 +22,7 @@ export async function copyImages(
     const signal = AbortSignal.any([cancel, AbortSignal.timeout(TRANSFER_TIMEOUT_MS)]);
     const index = await target.observer.observe('known');
     if (!findPinnedImage(index, pin) && !(await tryPull(target, pin, signal))) {
-      // The restore's planner reports an image that neither node has.
+      // Skip an image that neither node has. It is reported when the restore is planned.
       if (!findObservedImage(await source.observer.observe('known'), pin.id)) continue;
       await fetchImage(target.deps, { name: pin.id, tag: pin.reference }, signal, () =>
         engine.loadImage(source.deps.engine.saveImage(pin.id, signal), signal),

@@ -16,7 +16,7 @@ interface PullOptions {
   readonly tag?: string;
 }
 
-/** Use this instead of `engine.pull`, with the dependencies of the node. */
+/** Pulls an image and records that Windlass brought it. Use this instead of `engine.pull`, with the node's `deps`. */
 export const pullImage = (
   deps: Dependencies,
   image: string,
@@ -25,7 +25,10 @@ export const pullImage = (
 ): Promise<void> =>
   fetchImage(deps, { name: image, tag }, signal, () => deps.engine.pull(image, signal, platform, note));
 
-/** `name` is a reference or an ID. After a crash during `transfer`, the image is not recorded and so is never removed. */
+/**
+ * Runs `transfer`, which brings the image `name` (a reference or an ID) to the node, and records the image. After a
+ * crash during `transfer`, the image is not recorded and so is never removed.
+ */
 export async function fetchImage(
   deps: Dependencies,
   { name, tag }: { readonly name: string; readonly tag: string },
@@ -49,7 +52,10 @@ export async function fetchImage(
 export const listSwarmProjects = (deps: Dependencies): readonly string[] =>
   listInventory(deps).flatMap(({ runtime, project }) => (runtime === 'swarm' ? project : []));
 
-/** Swarm pulls the images of its tasks itself, by digest. An image with a tag therefore came in some other way. */
+/**
+ * Records the images that Swarm has pulled for the stacks' tasks. Swarm pulls by digest, so an image with a tag came in
+ * some other way and is not recorded.
+ */
 export function recordTaskImages(deps: Dependencies, { observed, images }: ObservedIndex): void {
   const projects = new Set(listSwarmProjects(deps));
   const { fetchedImages } = deps.state.controller;

@@ -20,7 +20,10 @@ interface Change<Value> {
   readonly after: Value;
 }
 
-/** A comparison that fails is only noted, because the deploy has succeeded. */
+/**
+ * Warns about each volume that hides files which the service's new image has changed. A comparison that fails is only
+ * noted, because the deploy has succeeded.
+ */
 export async function warnAboutHiddenFiles(
   deps: Dependencies,
   evaluated: EvaluatedStack,

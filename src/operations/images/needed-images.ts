@@ -35,7 +35,10 @@ export function recordUnpinnedImages({ state }: Dependencies, evaluated: Evaluat
   if (before || deployed.length > 0) state.stack.unpinnedImages.put(evaluated.name, { deployed, previous });
 }
 
-/** Returns IDs and references: those of containers, deployed revisions, rollback targets, waiting updates and helpers. */
+/**
+ * Lists the IDs and references of the images that containers, deployed revisions, rollback targets, waiting updates and
+ * helpers need.
+ */
 export function listNeededImages(deps: Dependencies, { observed }: ObservedIndex): readonly string[] {
   const { store, state, settings } = deps;
   const inventory = listInventory(deps);
@@ -49,7 +52,7 @@ export function listNeededImages(deps: Dependencies, { observed }: ObservedIndex
   return [
     ...observed.containers.map(({ imageId }) => imageId),
     ...pins.flatMap(({ id, digest }) => (digest === null ? id : [id, digest])),
-    // The resolved state is that of a commit that waits, or whose deploy has not finished.
+    // `store.resolved` adds the images of a commit that waits to be deployed, or whose deploy has not finished.
     ...inventory.flatMap(({ stack, desired }) => [desired, store.resolved(stack)].flatMap(listServiceImages)),
     ...state.stack.unpinnedImages.list().flatMap(({ deployed, previous }) => [...deployed, ...previous]),
     ...(settings.helperImages ?? []),

@@ -1,4 +1,5 @@
-// Makes a Compose model name the pinned images, so that no container or job gets the image of a tag that has moved.
+// Makes a Compose model name the exact images that were selected for its services (the pins), so that no container or
+// job gets the image of a tag that has moved.
 
 import { editModel } from '../../core/compose/edit-model.ts';
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
@@ -12,7 +13,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EngineObserver } from '../nodes/engine-observer.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 
-/** Leaves the model as it is while the tags point to the pinned images. */
+/** Replaces each service's tag with the exact image selected for it, unless the tag still points to that image. */
 function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
   const renamed = Object.entries(pins)
     .map(([service, pin]) => ({
@@ -27,7 +28,10 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
   });
 }
 
-/** The tags are read when the model is used, because they can move while a deploy pulls or runs its hooks. */
+/**
+ * Returns `resolved` with a model that names the exact images in `pins`. The tags are compared each time the model is
+ * used, because they can move while a deploy pulls or runs its hooks.
+ */
 export function pinResolved(resolved: Resolved, pins: ImagePins, engine: ContainerEngine): Resolved {
   const unpinned = resolved.unpinned ?? resolved;
   return {

@@ -7,13 +7,16 @@ import type { Dependencies } from '../dependencies.ts';
 
 const MAX_PULLED_IMAGES = 200;
 
-/** A registry may delete a manifest once its tag has moved on, so the proof is kept. */
+/**
+ * Records that these images came from their registry. Asking again later may fail, because a registry may delete a
+ * manifest once its tag has moved on.
+ */
 function addPulledImages({ state }: Dependencies, stack: string, ids: readonly string[]): void {
   const { pulledImages } = state.stack;
   pulledImages.put(stack, [...new Set([...(pulledImages.get(stack) ?? []), ...ids])].slice(-MAX_PULLED_IMAGES));
 }
 
-/** Call this after a pull, with the dependencies of the stack's node. */
+/** Records that the images came from their registry. Call this after a pull, with the `deps` of the stack's node. */
 export async function recordPulledImages(
   deps: Dependencies,
   stack: string,
@@ -27,7 +30,10 @@ export async function recordPulledImages(
   addPulledImages(deps, stack, ids);
 }
 
-/** `readDigest` asks the registry for a reference. Its error is passed on, unless the registry lacks the image. */
+/**
+ * Whether the image came from its registry, and was not built or loaded by hand. `readDigest` asks the registry for a
+ * reference. Its error is passed on, unless it says that the registry lacks the image.
+ */
 export async function isFromRegistry(
   deps: Dependencies,
   stack: string,

@@ -28,7 +28,7 @@ export interface ExecInput {
 
 type Start = () => Promise<number>;
 
-/** Returns the exit code. The command is never recorded, because its arguments may hold secrets. */
+/** Runs the command and returns its exit code. The command line is never recorded, because it may hold secrets. */
 export async function execCommand(
   parent: OperationContext,
   input: ExecInput,

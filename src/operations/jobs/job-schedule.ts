@@ -86,7 +86,10 @@ function findStoredPause({ store, state, clock }: Dependencies, applied: Applied
   return holds.find(({ service, because }) => service === '' && because !== 'restored')?.kind ?? null;
 }
 
-/** Stores what git says about the job's schedule. `declaredAs` is the former ID of a stack that has moved to another node. */
+/**
+ * Stores whether git pauses the job's schedule. For a stack that has moved to another node, `declaredAs` is its former
+ * ID.
+ */
 export function updateJobPause(
   { state, clock }: Dependencies,
   fleet: LoadedFleet,

@@ -53,7 +53,10 @@ function mayRetry(deps: Dependencies, { run: { stack, digest, startedAtMs } }: R
   return !isHeld && store.applied(stack)?.desired.digest === digest;
 }
 
-/** Returns a failure as a result. Throws LOCK_HELD if the job is running, or if other work has the stack. */
+/**
+ * Runs the job to its end. A failed job is returned as a result, not thrown. Throws LOCK_HELD if the job is already
+ * running, or if other work blocks the stack.
+ */
 export async function runJob(
   parent: OperationContext,
   name: string,

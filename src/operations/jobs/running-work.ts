@@ -39,8 +39,9 @@ export const listRunningWork = (deps: Dependencies, stack: string): readonly Act
   listWork(deps, stack).map((work) => ({ ...work.activity, ...(findCancellation(deps, work) && { isEnding: true }) }));
 
 /**
- * Returns the work once it has ended and cleaned up. `requester` appears in the history. Throws LOCK_HELD if the only
- * work is a backup on which a restore or a move depends.
+ * Cancels the stack's running backups, rehearsals and jobs, and returns them once they have ended and cleaned up.
+ * `requester` appears in the history. Throws LOCK_HELD if the only work is a backup on which a restore or a move
+ * depends.
  */
 export async function cancelRunningWork(
   ctx: OperationContext,

@@ -72,7 +72,7 @@ export async function waitForJobs(
   }
 }
 
-/** Returns why a request cannot be claimed yet, or null. Call it under the leases of the stacks. */
+/** Returns why a running job keeps a request from starting, or null. Call it under the leases of the stacks. */
 export function findJobBeforeRequest(deps: Dependencies, stacks: readonly string[]): string | null {
   const [reason = null] = stacks.flatMap((stack) => BLOCKING_STATES.job(deps, { stack })?.reason ?? []);
   for (const stack of stacks)

@@ -9,9 +9,10 @@ import type { Dependencies } from '../dependencies.ts';
 import { isRestoredHold, outlastsDeclaration } from '../reconcile/request-holds.ts';
 
 /**
- * A typical case is an invalid stack that was then removed from git. Nothing is deleted while the fleet has a load
- * error, or for a stack that is busy or manually held. A hold for a missed restore is kept, so that the stack does not
- * start empty if git declares it again, and so is that of a replaced copy.
+ * Deletes the status that an undeclared stack has left behind, typically an invalid stack that was then removed from
+ * git. Nothing is deleted while the fleet has a load error, or for a stack that is busy or manually held. A hold for a
+ * missed restore is kept, so that the stack does not start empty if git declares it again. So is the hold of a stack
+ * that has been replaced on another node.
  */
 export function deleteUndeclaredStatus(
   deps: Dependencies,

@@ -22,7 +22,10 @@ export interface PrunePlan {
   readonly digest: string;
 }
 
-/** The guard blocks the prune if too many stacks disappear at once, or if the fleet has a load error. */
+/**
+ * Plans the prune. It needs confirmation (`guard`) if too many stacks disappear at once, or if the fleet has a load
+ * error.
+ */
 export function planPrune(fleet: LoadedFleet, applied: readonly Applied[], pruneLimit: number): PrunePlan {
   const undeclared = listUndeclared(fleet, applied);
   const removable = undeclared.filter((record) => record.prune);
@@ -67,7 +70,10 @@ function findExceededLimits(
   return guards;
 }
 
-/** The copies of one stack count once. They have the same project name and the same folder in the repository. */
+/**
+ * Counts the stacks as git declares them: one that runs on several nodes counts once. Its instances have the same
+ * project name and the same folder in the repository.
+ */
 const countDeclarations = (records: readonly Applied[]): number =>
   new Set(records.map(({ stack, project, desired }) => `${project} ${desired.projectDir.split(`/${stack}/tree`)[1]}`))
     .size;
@@ -90,7 +96,10 @@ export function planNamedPrune(fleet: LoadedFleet, applied: readonly Applied[], 
   return { removable, kept: [], guard: null, digest: digestPruneList(removable) };
 }
 
-/** Keeps the guard, which applies to the whole commit. A guarded list stays whole, because its digest is what is confirmed. */
+/**
+ * Limits the plan to the selected stacks. A plan that needs confirmation stays whole, because that need applies to the
+ * whole commit, and the operator confirms the digest of the whole list.
+ */
 export function narrowPrunePlan(plan: PrunePlan, isIncluded: (stack: string) => boolean): PrunePlan {
   if (plan.guard !== null) return plan;
   const removable = plan.removable.filter(({ stack }) => isIncluded(stack));

@@ -88,7 +88,10 @@ export async function uninstallUndeclared(
   return { removed, failures, kept };
 }
 
-/** Also call this for each stack that a deploy removed in a handover. */
+/**
+ * Publishes the event for an uninstalled stack. Also call this for each stack that a deploy has removed to take over
+ * its port or container name.
+ */
 export function publishUninstalled(deps: Dependencies, stack: string, revision: string): StackEvent {
   const message = 'removed the stack, which git does not declare; its volumes were kept';
   return publishEvent(deps, { stack, level: 'info', reason: 'Uninstalled', message, revision });

@@ -32,7 +32,10 @@ export async function hasRestartedSinceMove(
   });
 }
 
-/** A second call adds to the containers of the first. With `move`, they stay quiesced until that move ends. */
+/**
+ * Stops or pauses services as `modes` says, and records their containers. A second call adds to the containers of the
+ * first. With `move`, they stay quiesced until that move ends.
+ */
 export async function quiesceStack(
   parent: OperationContext,
   stack: string,
@@ -82,7 +85,10 @@ export async function unquiesceStack(
   await restartQuiesced(ctx, stack, { signal });
 }
 
-/** Returns the failure of a service that did not come back, which is also published as an event. */
+/**
+ * Starts the quiesced services again. Returns the failure of a service that did not come back, which is also published
+ * as an event.
+ */
 export async function restartQuiesced(
   ctx: OperationContext,
   stack: string,

@@ -1,4 +1,5 @@
-// Keeps the old copy of a stack down after a move or recovery has put the stack on another node.
+// Keeps a stack down on its old node after a move or recovery has put it on another node. What remains on the old node
+// is called the old copy.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
@@ -17,7 +18,7 @@ import { probeNode } from '../runtime/node-outage.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
 
-/** Maps each old copy to the stack that has taken its place. */
+/** Maps the ID of each stack that a move or recovery has replaced to the ID of the stack that has taken its place. */
 export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, string> =>
   new Map(
     [...store.allHolds()].flatMap(([stack, holds]) =>
@@ -25,7 +26,10 @@ export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, stri
     ),
   );
 
-/** Unlike the hold of a rename, this one outlasts changes in git: the old node still has outdated data. */
+/**
+ * Puts a hold on a stack that has been replaced on another node. Unlike the hold of a rename, this one outlasts changes
+ * in git, because the old node still has outdated data.
+ */
 export function markReplaced(deps: Dependencies, stack: string, replacedBy: string, reason: string): void {
   const hold: Hold = { kind: 'held', reason, sinceMs: deps.clock.nowMs(), untilMs: 0, service: '', because: 'moved' };
   deps.store.putHold(stack, { ...hold, replacedBy });
@@ -49,7 +53,10 @@ export const isActiveContainer = ({ state }: ObservedContainer): boolean =>
 export const observeStack = async (ctx: OperationContext, stack: string): Promise<readonly ObservedContainer[]> =>
   listProjectContainers(await ctx.forStack(stack).observer.observe([getProjectName(stack)]), getProjectName(stack));
 
-/** Also turns the restart policies off, because the engine starts even a stopped `restart: always` container at boot. */
+/**
+ * Stops the stack's containers and turns their restart policies off, because the engine starts even a stopped `restart:
+ * always` container at boot.
+ */
 export async function stopForGood(
   ctx: OperationContext,
   stack: string,
@@ -65,12 +72,15 @@ export async function stopForGood(
   return containers;
 }
 
-/** The old copies that this process has already stopped, so that a pass costs no further calls for them. */
+/**
+ * The IDs of the replaced stacks' containers that this process has already stopped, so that later reconciles make no
+ * further engine calls for them.
+ */
 const disarmed = new WeakMap<OperationContext, Set<string>>();
 
 /**
- * Stops and reports the replaced copies on the context's node, and keeps their containers and data. Call it with each
- * observation of the node, before anything else acts on it.
+ * Stops and reports the stacks on the context's node that have been replaced on another node, and keeps their
+ * containers and data. Call it with each observation of the node, before anything else acts on it.
  */
 export async function stopReplacedCopies(
   ctx: OperationContext,
@@ -95,7 +105,8 @@ export async function stopReplacedCopies(
     });
     return [stack];
   };
-  // Each copy accepts writes until it stops, so none waits for another's grace period or failure.
+  // Stop all replaced stacks in parallel. Each accepts writes until it stops, so none may wait for another's grace
+  // period or failure.
   const results = await Promise.allSettled(
     [...listReplacements(ctx.deps)]
       .filter(([stack]) => getNodeName(stack) === ctx.node.name)
@@ -109,10 +120,13 @@ export async function stopReplacedCopies(
   return stopped;
 }
 
-/** A node that is wrongly taken for dead answers at once, and a dead one must not hold up the caller. */
+/**
+ * How long to wait for a node to answer. A node that is wrongly taken for dead answers at once, and a dead one must not
+ * hold up the caller.
+ */
 const ALIVE_TIMEOUT_MS = 3_000;
 
-/** Like `stopReplacedCopies`, on every node that has such a copy and answers. */
+/** Runs `stopReplacedCopies` on every node that has a replaced stack and answers. */
 export async function stopReachableCopies(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   const names = new Set([...listReplacements(ctx.deps).keys(), ...listOutdatedMarks(ctx.deps)].map(getNodeName));
   const nodes = ctx.nodeNames.filter((name) => names.has(name)).map((name) => ctx.forNode(name));

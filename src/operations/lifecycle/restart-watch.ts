@@ -12,7 +12,10 @@ import { createContainerFault, findFailure, isReady, POLL_MS } from '../runtime/
 
 /** A server that cannot start usually exits within this time. */
 const STABLE_MS = 1_000;
-/** A service without a health condition often exits a few times until its database accepts connections. */
+/**
+ * How many restarts are tolerated. A service that does not wait for its database to be healthy often exits a few times
+ * until the database accepts connections.
+ */
 const MAX_RESTARTS = 7;
 
 export const isOneShot = (applied: Applied | null, service: string): boolean =>
@@ -22,7 +25,9 @@ export class RestartWatch {
   readonly #ctx: OperationContext;
   readonly #stack: string;
   readonly #applied: Applied | null;
-  /** Containers that failed before they were stopped are not expected to recover. */
+  /**
+   * The containers that must come back, by ID. Those that were already failing before they were stopped are left out.
+   */
   readonly #expected: ReadonlyMap<string, QuiescedContainer>;
   readonly #signal: AbortSignal;
   readonly #note: (line: string) => void;

@@ -32,7 +32,7 @@ export interface StopOptions {
 export interface RestartOptions extends StopOptions {
   /** Called when every container has started, before the wait for their health. */
   readonly onStarted?: () => void;
-  /** Ends only that wait. The containers start in order all the same. */
+  /** Ends only the wait for the containers' health. The containers start in order all the same. */
   readonly cancelWait?: AbortSignal;
 }
 
@@ -226,14 +226,17 @@ class RestartRun {
         : new Fault('COMPOSE_FAILED', `cannot run the lifecycle hooks of service ${name}: ${hooks.loadError}`);
       if (fault === null) return;
       this.#hookFault ??= fault;
-      // Such a service must not start unless its hooks have succeeded. A heal tries them again.
+      // A service with `pre_start` hooks must not start unless they have succeeded. A heal tries them again.
       if (spec && hasPreStartHooks(spec)) return;
     }
     for (const { id } of due) await engine.start(id, signal);
   }
 }
 
-/** The start times reveal a namespace that was lost before a crash. */
+/**
+ * Whether the container joined a namespace of another container that has been started again since. Comparing start
+ * times also reveals a restart from before a crash.
+ */
 function hasLostNamespace(
   container: ObservedContainer,
   others: readonly ObservedContainer[],

@@ -46,7 +46,7 @@ async function runUninstall(
   const { deps, observer } = ctx;
   const { store, state } = deps;
   const runtime = ctx.runtimeFor(applied);
-  // No hook may run while the stack cannot be removed.
+  // Observe first. That throws if the node cannot be read, so that no hook runs for a stack that cannot be removed.
   const index = await observer.observeFor(applied);
   // A stack without a project folder keeps the record of the files that an earlier Compose stack left.
   let serviceFiles: Written = runtime.usesProjectFolder ? {} : store.written(applied.stack);

@@ -30,7 +30,10 @@ export async function findConflicts(deps: Dependencies, subject: ResolvedStack):
   return conflicts;
 }
 
-/** After a rename in git the service would start on git's content, with its data left under the old name. */
+/**
+ * Finds the files that a service has changed and git has renamed. The service would start on git's content, with its
+ * data left under the old name.
+ */
 async function findRenames(
   deps: Dependencies,
   { stack, resolved }: ResolvedStack,
@@ -69,7 +72,10 @@ async function findRenames(
   return conflicts;
 }
 
-/** Never throws: a folder that cannot be inspected stops its own stack only. */
+/**
+ * Returns the fault with which a file conflict, or a mount source that its node lacks, blocks the deploy, or null. An
+ * error is returned too, so that a folder that cannot be inspected stops only its own stack.
+ */
 export async function findConflictFault(deps: Dependencies, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
   // Nothing is written for a Swarm stack, and the manager's disk says nothing about the nodes that run its tasks.

@@ -1,5 +1,6 @@
-// Finds the ways to the host that a confined or sandboxed stack's declaration does not show: links, and images that others run.
-// The engine follows links in a mount source at every start, and a container can make one wherever it may write.
+// Finds the ways to the host that the declaration of a confined or sandboxed stack does not show: symlinks, and
+// building an image that others run with host access. The engine follows links in a mount source at every start, and a
+// container can make a link wherever it may write.
 
 import { basename, dirname, join, relative } from 'node:path';
 import type { ComposeProject } from '../../core/compose/project.ts';
@@ -26,7 +27,7 @@ export interface PlannedStack extends Pick<ResolvedStack, 'stack' | 'snapshot'> 
 interface Use {
   readonly path: string;
   readonly isWritable: boolean;
-  /** Null if the use is only planned. */
+  /** The name of the container that mounts the path, or null if only the planned deploy will use it. */
   readonly container: string | null;
 }
 
@@ -39,7 +40,8 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   if (runtime === 'swarm') return null;
   const target = findBootTarget(deps, name, deps.source.variant?.(planned.snapshot.revision.commit));
   let problem: string | null = null;
-  // The original of a copy has passed the rules of its own name.
+  // A sandbox, the temporary stack of a drill or rehearsal, is only checked for mounts that lead out of it. The stack
+  // that it was made from has already passed the host access rules for its own name.
   if (planned.desired.sandbox) problem = await findSandboxEscape(deps, planned, planned.desired.sandbox);
   else if (isConfined(policy, target)) {
     const project = await planned.readProject();
@@ -50,7 +52,10 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
 }
 
-/** Restored data can hold a link to anywhere. */
+/**
+ * Describes a mount that leads out of the temporary stack's own folders, or returns null. Restored data can hold a
+ * symlink to anywhere.
+ */
 async function findSandboxEscape(deps: Dependencies, planned: PlannedStack, sandbox: Sandbox): Promise<string | null> {
   const project = await planned.readProject();
   const mounted = listUsedPaths(project).filter(({ kind }) => kind !== 'context' && kind !== 'dockerfile');

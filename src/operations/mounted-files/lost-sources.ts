@@ -7,7 +7,10 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getTreeDir } from '../stack-paths.ts';
 
-/** A container holds on to the deleted file or folder, so writing it again is not enough. */
+/**
+ * Lists the mount sources that containers use but that no longer exist. A container holds on to the deleted file or
+ * folder, so writing it again is not enough.
+ */
 export async function listLostSources(
   { files, store, settings }: Pick<Dependencies, 'files' | 'store' | 'settings'>,
   { stack, project }: Desired,

@@ -1,5 +1,5 @@
-// Which tracked files belong to a service once they change. A file stays the service's after its mount is dropped or
-// made read-only, so the store lists the files that a container can write to or has written to.
+// Decides which files from git belong to a service once they change. A file stays the service's after its mount is
+// dropped or made read-only, so the state lists the files that a container can write to or has written to.
 
 import { join, relative } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
@@ -43,7 +43,7 @@ function loadWasWritable(
   };
 }
 
-/** Returns the rules for a path relative to `directory`. */
+/** Returns a function that says, for a path relative to `directory`, whether edits to that file are kept. */
 export async function loadOwnership(
   { store, state, source, settings }: Dependencies,
   subject: ResolvedStack,
@@ -53,7 +53,7 @@ export async function loadOwnership(
   const containers = await followTrackedLinks(source, stack, directory, listStackMounts(subject));
   const innermostFirst = listBindSources(containers.flat()).sort((a, b) => b.length - a.length);
   const contents = resolved.desired.services.flatMap((service) => service.mounts);
-  // A reconcile that finds no changed file never asks, and then reads nothing from the store.
+  // Loaded on first use, so that a reconcile that finds no changed file does not read these records.
   let wasWritable: ((path: string) => boolean) | undefined;
   return (path) => {
     const hostPath = join(directory, path);
@@ -79,8 +79,9 @@ export function areWritableFilesRecorded({ state, settings }: Dependencies, subj
 }
 
 /**
- * Runs before a revision's containers start, and again once it is `deployed`. Only then are the old containers gone,
- * which may write as they stop, and files that they left unchanged return to git's control.
+ * Records which files from git a container can write to. It runs before a revision's containers start, and again once
+ * the revision is `deployed`. Only then are the old containers gone, which may write as they stop, and files that they
+ * left unchanged return to git's control.
  */
 export async function recordWritableFiles(
   deps: Dependencies,

@@ -8,7 +8,10 @@ import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../stack-paths.ts';
 import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mounts.ts';
 
-/** A source that is on neither host is created by the engine, as it is on a single host. */
+/**
+ * Returns a fault for a bind source that the controller has and the stack's node lacks, or null. A source that is on
+ * neither host is fine, because the engine creates it, as it does on a single host.
+ */
 export async function findControllerOnlyMount(
   { hostFiles, settings }: Dependencies,
   subject: ResolvedStack,
@@ -16,7 +19,8 @@ export async function findControllerOnlyMount(
   const { stack, snapshot, resolved } = subject;
   const sides = await hostFiles.getSides?.();
   if (!sides) return null;
-  // A restore brings the data of the host roots from its archive.
+  // Skip the paths that Windlass itself puts on the node. For a restore, those include the data below
+  // `archives.hostRoots`, which comes from the archive.
   const restored = snapshot.origin === 'archive' ? (settings.hostRoots ?? []) : [];
   const delivered = [getStacksDir(settings.stateDir), ...restored];
   const jobMounts = listContainerJobs(subject).flatMap((job) => listJobMounts(job, resolved.desired));

@@ -18,7 +18,10 @@ import { listWritablePaths } from './writable-paths.ts';
 export interface Resolution {
   readonly path: string;
   readonly kept: Side;
-  /** The copy of the service's version. Null for a folder or link, which is moved to the saved copies when it is replaced. */
+  /**
+   * The path at which the service's version was saved. It is null for a folder or link, which is moved to the folder of
+   * saved files only when it is replaced.
+   */
   readonly copy: string | null;
 }
 
@@ -106,7 +109,10 @@ async function applyChoice(deps: Dependencies, subject: EvaluatedStack, selected
   }
 }
 
-/** No deploy is due for a file that git did not change. It is written now, and its services count as drifted. */
+/**
+ * Writes git's version of a file at once, because no deploy is due for a file that git did not change. The services
+ * that mount the file then count as drifted.
+ */
 async function resetFile(deps: Dependencies, subject: EvaluatedStack, { root, path }: Selected): Promise<void> {
   const { state, files, source, settings } = deps;
   const { name } = subject;

@@ -14,11 +14,14 @@ import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import { listStackMounts } from './stack-mounts.ts';
 import { listWantedFiles } from './tracked-files.ts';
 
-/** All paths are relative to the project folder. */
+/** What a deploy keeps in the project folder for the old containers. All paths are relative to that folder. */
 export interface Retention {
   /** The records of the files that git has dropped, and that stay because only old containers see them. */
   readonly kept: Written;
-  /** Records for the files that go at once, because new containers would see them too. They get their folder removed later. */
+  /**
+   * Records for the dropped files that are deleted at once, because new containers would see them too. The records stay
+   * so that the files' folder is removed later.
+   */
   readonly emptied: Written;
   /** The mount sources that stay even when they become empty. */
   readonly folders: readonly string[];
@@ -29,7 +32,10 @@ export interface Retention {
 const listContentSources = ({ services }: Desired): string[] =>
   services.flatMap(({ mounts }) => mounts.flatMap(listSources));
 
-/** Without `hasOldContainers`, only the revision's own mounts count. */
+/**
+ * Decides which of the files that git has dropped stay for the old containers. Without `hasOldContainers`, only the
+ * revision's own mounts count.
+ */
 export function planRetention(
   { store, state, settings }: Pick<Dependencies, 'store' | 'state' | 'settings'>,
   evaluated: EvaluatedStack,

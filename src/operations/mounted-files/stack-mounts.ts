@@ -27,7 +27,10 @@ export interface ResolvedStack {
 export type StackMounts = readonly (readonly ContainerMount[])[];
 
 const MAX_LINK_HOPS = 40;
-/** A stack's jobs also depend on its providers, which a commit can change without changing the stack. */
+/**
+ * Caches the jobs for each loaded fleet. They also depend on the stacks that provide a stack's plugs, which a commit
+ * can change without changing the stack.
+ */
 const jobsByFleet = new WeakMap<LoadedFleet, WeakMap<LoadedStack, readonly ContainerJob[]>>();
 
 export function listContainerJobs({

@@ -13,14 +13,20 @@ import { filesToWrite, getTreeDir } from '../stack-paths.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
-/** Saved copies are kept beside the project folder, where no relative mount reaches them. */
+/**
+ * Returns the folder in which a service's version of a file is saved before git's replaces it. The folder is beside the
+ * project folder, where no relative mount reaches it.
+ */
 export const getSavedDir = (stateDir: string, stack: string): string =>
   join(dirname(getTreeDir(stateDir, stack)), 'saved');
 
 export const listWantedFiles = (state: Dependencies['state'], stack: LoadedStack): readonly FileToWrite[] =>
   addGenerationCopies(filesToWrite(stack), state.stack.generations.get(stack.name));
 
-/** Compares with the stored record only. It may also hold the `retained` records. */
+/**
+ * Whether the stack's files have been written, judged by the stored record and not by the disk. The record may also
+ * hold the `retained` files, which are kept for old containers.
+ */
 export function areFilesWritten(
   { store, state }: Pick<Dependencies, 'store' | 'state'>,
   stack: LoadedStack,
@@ -84,7 +90,7 @@ export async function removeTrackedFiles(deps: Dependencies, stack: string, sign
     signal,
   });
   const remaining = (await listServiceFiles(deps, stack)).filter(({ change }) => change !== 'deleted');
-  // The removal stays pending, so a reinstall writes any file that the operator has deleted in between.
+  // Record the files as still to be removed, so that a reinstall writes any that the operator has deleted in between.
   return recordIntent(
     Object.fromEntries(remaining.map(({ path }) => [path, formatUnownedLine(parseLine(before[path] ?? ''))])),
     [],

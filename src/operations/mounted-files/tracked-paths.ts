@@ -1,4 +1,4 @@
-// Lists the files whose drift a pass checks on one node.
+// Lists the files on one node that a reconcile checks for drift.
 import { join } from 'node:path';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Store } from '../../ports/store.ts';

@@ -9,7 +9,10 @@ import { listWritableSources } from '../../core/state/service-mounts.ts';
 import type { NumericUser, WritablePath } from '../../ports/files.ts';
 import { listContainerJobs, listJobMounts, listStackMounts, type ResolvedStack } from './stack-mounts.ts';
 
-/** Null for root, which needs no help, and for a name, which only the image can resolve. */
+/**
+ * Parses a Compose `user` such as `1000:1000`. Returns null for root, which can write anyway, and for a name, which
+ * only the image can resolve.
+ */
 function parseUser(text: string | undefined): NumericUser | null {
   const [uid, gid = null] = String(text ?? '')
     .split(':')
@@ -31,7 +34,7 @@ export async function listWritablePaths(
   for (const source of listWritableSources(listStackMounts(subject).flat())) add(source, null, false);
 
   const jobs = listContainerJobs(subject);
-  // Reading the model can cost a Compose call.
+  // Return early if no service or job sets `user`, because reading the Compose model can cost a Compose call.
   if (!resolved.desired.services.some((service) => hasField(service, 'user')) && !jobs.some(({ user }) => user))
     return paths;
   const project = await resolved.project(signal);

@@ -1,8 +1,10 @@
-// Gives a check the containers of all projects, when it has found that it needs them.
+// Widens an observation of a few Compose projects to all containers of the node, for the checks that need them all.
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Makes no call if the observation has them. `deps` are those of its node. */
+/**
+ * Returns `index` if it covers all projects, and otherwise observes the engine. `deps` must belong to the same node.
+ */
 export async function observeAllContainers(
   { engine }: Pick<Dependencies, 'engine'>,
   index: ObservedIndex,

@@ -13,7 +13,10 @@ export function listSwarmStacks({ store, state }: ClusterDependencies, node: str
   return [...new Set(onSwarm.map(({ stack }) => stack))].sort();
 }
 
-/** The first cluster that answers is recorded. Only the node's own engine can replace it, and only while it has no stacks. */
+/**
+ * Creates the check that a manager belongs to the node's Swarm. The first cluster that answers is recorded. Another one
+ * replaces it only if the node's own engine reports it, and only while the node has no Swarm stacks.
+ */
 export function createClusterCheck(deps: ClusterDependencies, node: string): ClusterCheck {
   const { clusters } = deps.state.controller;
   return {

@@ -16,7 +16,7 @@ export function verifyEngine(deps: IdentityDependencies, node: string, engine: E
   recordEngine(deps, node, engine);
 }
 
-/** Writes only if something has changed. */
+/** Records which engine answers at the node's address. It writes only if something has changed. */
 export function recordEngine(
   deps: IdentityDependencies,
   node: string,
@@ -52,7 +52,10 @@ export function listTwins(deps: IdentityDependencies, node: string, id: string):
   });
 }
 
-/** State from release 0.1.0 names no engine. It must keep working as it did, so the first engine is trusted. */
+/**
+ * Returns a fault if the node has stacks on another engine than the one that answers now. If no engine is recorded for
+ * the node, the first one that answers is trusted, even if the node has stacks.
+ */
 function findEngineChange(deps: IdentityDependencies, node: string, { id }: EngineIdentity): Fault | null {
   const recorded = deps.state.controller.engines.get(node);
   if (!recorded || recorded.id === id) return null;

@@ -17,10 +17,13 @@ import type { ContainerEngine, ObserveOptions } from '../../ports/container-engi
 import type { Dependencies } from '../dependencies.ts';
 import { SwarmObserver } from './swarm-observer.ts';
 
-/** A list holds project names or stack IDs. */
+/** Which containers an observation inspects in detail. A list holds project names or stack IDs. */
 export type InspectScope = 'known' | 'all' | readonly string[];
 
-/** Each project takes a call, and costs the engine about a tenth of a list of all containers. */
+/**
+ * Above this many projects, all containers are listed at once. Each project takes a call of its own, which costs the
+ * engine about a tenth as much as listing all containers.
+ */
 const MAX_SINGLE_PROJECTS = 8;
 
 /** What the callers of one observation have asked for. */
@@ -76,7 +79,10 @@ export class EngineObserver {
     return replaceProject(before, project, await this.#engine.observeProject(project));
   }
 
-  /** Observes the node for one stack, and throws unless its half of the node was read. The other half may look empty. */
+  /**
+   * Observes the node for one stack, and throws unless the stack's runtime (the engine or the Swarm) could be read. The
+   * other runtime may look empty in the result.
+   */
   async observeFor(stack: Placement, inspect: InspectScope = 'known'): Promise<ObservedIndex> {
     const known = await this.observe(inspect);
     const index = stack.runtime === 'swarm' ? await this.includeSwarm(known) : known;
@@ -123,7 +129,8 @@ export class EngineObserver {
       const isOutage = error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
       if (!isOutage || cluster === null) throw error;
       const { swarm } = await cluster;
-      // A cluster that the lost engine itself has reported is no sign that another manager stands in.
+      // Go on with the Swarm alone only if another manager has answered. An answer from the engine that has just
+      // failed, which sets `localNodeId`, does not show that.
       if (swarm && swarm.localNodeId === undefined) return indexSwarmOnly(swarm, error, this.#clock.nowMs());
       throw error;
     }

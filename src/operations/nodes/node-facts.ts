@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import type { Dependencies, NodeFacts } from '../dependencies.ts';
 
-/** Does not contact the node. */
+/** Returns what the settings and the stored state say about a node, without contacting it. */
 export function getNodeFacts(
   deps: Pick<Dependencies, 'settings' | 'state' | 'nodeConnections'>,
   node: string,

@@ -40,7 +40,10 @@ export class SwarmObserver {
     return this.#next;
   }
 
-  /** Returns the fault instead of throwing it. An observation that outlasts the wait goes on, and ends the outage. */
+  /**
+   * Like `observe`, but returns the fault instead of throwing it. After a failure it waits only briefly and then
+   * returns that failure again. The observation goes on, and ends the outage if it succeeds.
+   */
   async tryObserve(): Promise<SwarmResult> {
     const known = this.#lastFault;
     const result = this.observe().then(
@@ -54,7 +57,7 @@ export class SwarmObserver {
   }
 }
 
-/** A failed read proves nothing about a stack, whatever its cause. */
+/** Reports any failed read of the Swarm as an outage, because it proves nothing about a stack, whatever its cause. */
 const toOutage = (fault: Fault): Fault =>
   isEngineUnavailable(fault.code)
     ? fault

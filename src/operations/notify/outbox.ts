@@ -37,7 +37,10 @@ export class Outbox {
     return record;
   }
 
-  /** Call this once per transaction. Returns how many messages it dropped: the oldest, and notices before problems. */
+  /**
+   * Queues messages, and may be called only once per transaction. If the queue overflows, it drops the oldest messages,
+   * first those that report no problem. Returns how many it dropped.
+   */
   append(scope: NotifyScope, added: readonly OutboxEntry[]): number {
     const first = Number(this.entries.at(-1)?.key.slice(-POSITION_DIGITS) ?? 0) + 1;
     const keyed = added.map((entry, index) => ({ ...entry, key: this.#toKey(first + index) }));

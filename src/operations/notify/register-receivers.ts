@@ -23,7 +23,10 @@ export interface Registration {
   readonly removed: readonly { readonly name: string; readonly dropped: number }[];
 }
 
-/** Without any receiver it deletes all state, so that a later first start does not replay the time in between. */
+/**
+ * Stores the configured receivers and removes the others. Without any receiver it deletes all notification state, so
+ * that a receiver that is added later does not get the events from the time in between.
+ */
 export function registerReceivers(deps: Dependencies): Registration {
   const { state, clock, receivers = [] } = deps;
   const configured = receivers.map((receiver) => ({ name: receiver.name, signature: toSignature(receiver) }));
@@ -62,7 +65,8 @@ function skipHistory({ store, trust }: Dependencies, scope: NotifyScope): void {
     for (const { id, state } of trust?.ledger?.snapshots() ?? [])
       if (isTerminal(state)) scope.finishedRequests.put(id, true);
   } catch {
-    // The controller must still start. The collector reports the ledger, and later sends at most a day of its history.
+    // The controller must start even if the ledger cannot be read. The code that collects notifications reports that,
+    // and later sends at most a day of the ledger's history.
   }
 }
 

@@ -17,7 +17,7 @@ export interface LocalDataQuery {
   readonly files: readonly Pick<TreeEntry, 'path' | 'oid'>[];
   /** A modified tracked file is data only where a service could have written it. */
   readonly isWritable: boolean;
-  /** The host of `location`. By default the path decides. */
+  /** The file system of the host that has `location`. By default, `deps.hostFiles` chooses the host from the path. */
   readonly host?: HostPaths;
   /** Paths relative to `location` that are not searched. */
   readonly except?: readonly string[];

@@ -6,7 +6,10 @@ import { OVERRIDE_FILES } from '../../core/spec/load/file-names.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 
-/** Call this after the env files were staged. */
+/**
+ * Blocks the stack if its node's overlay would choose another project name or other Compose files than git does. Call
+ * this after the env files have been read into `resolution.staged`.
+ */
 export async function checkNodeChoices(resolution: Resolution): Promise<void> {
   const { stack, deps, tracked, snapshot } = resolution;
   const { layout, defaultedSettings, vars } = stack;

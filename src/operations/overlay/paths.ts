@@ -13,12 +13,14 @@ export const isKeepFile = (path: string): boolean => KEEP_FILES.has(basename(pat
 
 export const leavesRepository = (path: string): boolean => `${path}/`.startsWith('../');
 
-/** The place in a stack's tree that stands in for a path outside the repository. */
+/** Maps a path outside the repository to the path that represents it among the stack's files in the state directory. */
 export const toOutsidePath = (path: string): string => `.outside/${path.replaceAll('..', '__')}`;
 
 export const toTreeName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
 
-/** Use it where a path may leave the repository, because the root does not contain such a path. */
+/**
+ * Like `isWithin`, but for a path that may leave the repository: the root does not contain a path such as `../data`.
+ */
 export const isAtOrBelow = (path: string, folder: string): boolean =>
   folder === '' ? !leavesRepository(path) : isWithin(path, folder);
 

@@ -1,4 +1,5 @@
-// A deploy pins each mount that it uses in place, so that later changes in git or on disk cannot move it silently.
+// A deploy records the location and inode of each mount that it uses directly from the overlay, so that later changes
+// in git or on disk cannot move the mount silently. Such a record is called a pin.
 import { join } from 'node:path';
 import type { Desired } from '../../core/state/desired.ts';
 import type { MountSourceInfo } from '../../ports/host-files.ts';
@@ -6,7 +7,7 @@ import type { Pin } from '../../state/records/files.ts';
 import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Returns the stack's pins by repository path. */
+/** Returns where each of the stack's overlay mounts was when it was deployed, by repository path. */
 export function readPins(state: State, stack: string): ReadonlyMap<string, Pin> {
   return new Map(state.stack.overlayPins.get(stack));
 }
@@ -18,8 +19,8 @@ export function arePinned(state: State, { stack, overlay }: Desired): boolean {
 }
 
 /**
- * `created` are the paths that the overlay did not have before this deploy. Pins of mounts that this revision lacks are
- * kept, because a rollback may bring the mounts back.
+ * Records the location and inode of each overlay mount. `created` are the paths that the overlay did not have before
+ * this deploy. Records of mounts that this revision lacks are kept, because a rollback may bring the mounts back.
  */
 export async function pinMounts(
   { state, hostFiles }: Dependencies,

@@ -38,7 +38,7 @@ export async function placeMounts(
   mounts: readonly MountSource[],
 ): Promise<ReadonlyMap<string, string>> {
   const { deps, stack, variant } = context;
-  // A sandbox may not even read the overlay.
+  // A sandboxed temporary stack, as for a rehearsal, may not even read the overlay.
   if (variant.enclosed) return new Map();
   const isTrial = variant.isolated === true;
   const pins = isTrial ? new Map<string, Pin>() : readPins(deps.state, stack.name);
@@ -69,7 +69,7 @@ export function isWrittenTo(path: string, mounts: readonly RelativeMount[]): boo
   return mounts.some((mount) => mount.isWritable && (isAtOrBelow(path, mount.path) || isAtOrBelow(mount.path, path)));
 }
 
-/** Behind a committed link, it is the target that git tracks or does not track. */
+/** Resolves a path that leads through a symlink in git, because what counts is whether git tracks the link's target. */
 async function followTrackedLinks({ deps: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
   const { overlay } = hostFiles;
   if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isWithin(path, file.path))) return path;
@@ -151,7 +151,10 @@ async function hasDataInState({ deps, stack, treeDir }: PlacementContext, mount:
   return (await findLocalData(deps, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
 }
 
-/** An empty folder counts unless git may have created it: with it, the operator chooses to start without the overlay's data. */
+/**
+ * Whether the remote node has its own data for the mount in its state directory. An empty folder counts, unless it may
+ * have been created for files from git: by creating one, the operator chooses to start without the overlay's data.
+ */
 async function hasDataOnNode(context: PlacementContext, mount: RelativeMount): Promise<boolean> {
   if (leavesRepository(mount.path)) return false;
   if (trackedBelow(context.stack.files, mount.path).length > 0) return hasDataInState(context, mount);

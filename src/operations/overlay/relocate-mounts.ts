@@ -21,7 +21,7 @@ const MAX_CONTENT_BYTES = 1024 * 1024;
 const MIN_SECRET_LENGTH = 6;
 
 interface OverlayMount extends MountSource {
-  /** Differs from `path` behind a committed link. */
+  /** The mount's path in the overlay. It differs from `path` if that leads through a symlink in git. */
   readonly overlayPath: string;
   readonly location: string;
   readonly isTracked: boolean;
@@ -29,10 +29,16 @@ interface OverlayMount extends MountSource {
   readonly fingerprint: string | null;
 }
 
-/** Both runs of the stage must agree, even if the overlay changes in between. */
+/**
+ * Caches the mount locations, because `relocateMounts` runs twice while a stack is resolved. Both runs must agree, even
+ * if the overlay changes in between.
+ */
 const locationsByResolution = new WeakMap<Resolution, ReadonlyMap<string, string>>();
 
-/** A source that leaves the repository must be spelled `TREE/../path` in `model`. */
+/**
+ * Rewrites the mount sources in the Compose model that are used from the overlay. In `model`, a source outside the
+ * repository must be spelled `TREE/../path`, where TREE is `resolution.treeDir`.
+ */
 export async function relocateMounts(resolution: Resolution, model: string): Promise<string> {
   const { treeDir, stack } = resolution;
   // A Swarm stack mounts nothing in place: the overlay's files are sent to the cluster.

@@ -1,4 +1,5 @@
-// Writes git's changes into the mounts that are used in place, as `git pull` would. Local changes are never overwritten.
+// Writes git's changes into the mounts that are used directly from the overlay, as `git pull` would. Local changes are
+// never overwritten.
 import { join } from 'node:path';
 import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
@@ -41,7 +42,7 @@ export class OverlayRoot {
         ...ownership(file.path),
         keepsEdits: true,
         isNew: parseLine(before[file.path] ?? '').facts === '' && deployed.some((path) => isAtOrBelow(file.path, path)),
-        // A single-file mount holds on to the inode.
+        // Overwrite a file that is mounted by itself, because the mount holds on to the inode and would miss a rename.
         inPlace: file.mode === '100644' && paths.includes(file.path),
       });
     }
@@ -59,7 +60,7 @@ export class OverlayRoot {
     return changed.map((file) => ({ ...file, hostPath: join(this.#directory, file.path) }));
   }
 
-  /** Compares with the stored records only. */
+  /** Whether git's files have been written to the overlay, judged by the stored records and not by the disk. */
   isWritten(subject: ResolvedStack): boolean {
     const paths = listManagedPaths(subject);
     if (paths.length === 0) return true;
@@ -111,7 +112,10 @@ export class OverlayRoot {
     return this.#deps.state.stack.overlayFiles.get(this.#stack) ?? { written: {}, preexisting: [] };
   }
 
-  /** A record without a tracked file causes a deletion, which is right only inside a folder that is still mounted. */
+  /**
+   * Selects the records of written files that a deploy acts on. A recorded file that git no longer tracks gets deleted,
+   * which is right only inside a folder that is still mounted.
+   */
   #relevantRecords(paths: readonly string[], tracked: readonly FileToWrite[]): Record<string, string> {
     const { written, preexisting } = this.#read();
     const wanted = new Set(tracked.map(({ path }) => path));

@@ -16,7 +16,7 @@ const MAX_RUNS = 100;
 const MAX_SEARCHED_COMMITS = 100;
 /** Comparing a stack costs two calls of Compose. Stacks beyond this limit count as changed. */
 const MAX_COMPARED_STACKS = 100;
-/** These settings can let a change through that has been waiting. */
+/** The settings whose change can release a deploy that has been waiting. Changing one counts as changing the stack. */
 const GATE_SETTING = /^(?:suspend|adopt|onDataLeft|safeUpdates)/;
 
 const WAITING_REASONS: readonly Reason[] = [
@@ -45,7 +45,7 @@ export interface MergedChange {
   readonly errors: LoadedFleet['diagnostics'];
 }
 
-/** Reads only commits of the tracked branch. */
+/** Finds the stacks that a merged pull request changed. It reads only commits of the tracked branch. */
 export async function readMergedChange(input: SectionInput, commit: string): Promise<MergedChange> {
   const { ctx, changedPaths } = input;
   const parent = await findCommitBefore(input, commit);
@@ -118,7 +118,10 @@ type Result = Omit<DeployResult, 'stack'>;
 
 const WAITING: Result = { outcome: 'waiting', detail: 'the deploy has not finished' };
 
-/** False for a commit that the source does not have, such as one that a restore made. */
+/**
+ * Whether `revision` includes `commit` in its history. It is false for a commit that git does not have, such as one
+ * that a restore built from an archive.
+ */
 const contains = async ({ ctx }: SectionInput, revision: string, commit: string): Promise<boolean> =>
   revision !== '' && (await ctx.deps.source.descends(revision, commit).catch(() => false));
 
@@ -142,7 +145,11 @@ async function findCurrentResult(input: SectionInput, name: string, commit: stri
   return { outcome: isWaiting ? 'waiting' : 'failed', detail: describeCondition(input, name, ready) };
 }
 
-/** The message of a rehearsal can quote the stack's data, and a copy that waits for another repeats that one's message. */
+/**
+ * Describes a stack's Ready condition for the pull request. A rehearsal's message is withheld, because it can quote the
+ * stack's data. So is the message of a stack that waits for its instance on an earlier node, because it repeats the
+ * message of that instance.
+ */
 function describeCondition({ snapshot }: SectionInput, name: string, { reason, message }: Condition): string {
   if (reason === 'RehearsalFailed' || reason === 'RehearsalInconclusive')
     return `${reason}: the stack keeps its deployed version; ${pointToHistory(name)}`;
@@ -164,7 +171,10 @@ async function findRemovalResult({ ctx: { deps } }: SectionInput, name: string):
   return { outcome: 'waiting', detail: guarded?.message ?? 'the stack is not uninstalled yet' };
 }
 
-/** A later commit changed the stack again, so its status describes that commit. */
+/**
+ * Finds the result in the run history. This is for a stack that a later commit has changed again, so that its status
+ * describes that commit.
+ */
 async function findPastResult(input: SectionInput, name: string, commit: string): Promise<Result> {
   const { ctx } = input;
   const runs: RunRecord[] = [];
@@ -177,7 +187,8 @@ async function findPastResult(input: SectionInput, name: string, commit: string)
   if (runs.some(({ outcome }) => outcome === 'succeeded')) return { outcome: 'succeeded', detail: '' };
   if (runs.some(({ outcome }) => outcome === 'running')) return WAITING;
   const failed = runs.find(({ outcome }) => outcome === 'failed');
-  // A run does not record whether its message is that of a rehearsal.
+  // Withhold the run's message if the stack has rehearsals. A rehearsal's message can quote the stack's data, and a run
+  // does not record whether its message comes from one.
   if (failed && listRehearsals(ctx.deps, name).length > 0)
     return { outcome: 'failed', detail: `superseded by a later commit; ${pointToHistory(name)}` };
   if (failed) return { outcome: 'failed', detail: `superseded by a later commit after: ${failed.message}` };

@@ -1,4 +1,5 @@
-// Says what the placeholders of a stack leave unknown.
+// Lists what a pull request's preview cannot know about a stack, because it sees placeholders instead of secrets and
+// host files.
 
 import type { RebaseFacts } from '../../core/preview/rebase-desired.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -9,7 +10,7 @@ export interface Unknowns {
   readonly assumptions: readonly string[];
   /** The services that may change although their definitions with placeholders do not. */
   readonly doubtful: readonly string[];
-  /** Why the changes cannot be predicted at all, or null. It completes "because". */
+  /** Why the changes cannot be predicted at all, or null. The message for the user puts this text after "because". */
   readonly obstacle: string | null;
   /** Whether it is unknown which variables are set. */
   readonly isGuessed: boolean;

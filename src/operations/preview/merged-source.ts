@@ -40,7 +40,10 @@ function listFolders(path: string): readonly string[] {
   return path === '' ? [] : [dirname(path), ...listFolders(dirname(path))];
 }
 
-/** Latin-1 keeps every byte. Returns null for a conflict, and for binary or large files. */
+/**
+ * Merges the base, ours and theirs versions of a file, read as Latin-1 so that every byte is kept. Returns null for a
+ * conflict, and for binary or large files.
+ */
 async function mergeFile(source: Source, versions: readonly TreeEntry[]): Promise<Buffer | null> {
   const texts: string[] = [];
   for (const { mode, oid } of versions) {
@@ -66,7 +69,8 @@ export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOn
   for (const path of changedPaths) {
     const [original, ours, theirs] = [baseFiles.get(path), files.get(path), headFiles.get(path)];
     if (isSame(ours, theirs)) continue;
-    // The loader identifies a folder without a tree ID by its entries.
+    // Drop the tree IDs of the changed folders, which are no longer valid. The fleet loader then identifies such a
+    // folder by its entries.
     for (const folder of listFolders(path)) trees.delete(folder);
     if (isSame(original, ours)) {
       if (theirs) files.set(path, theirs);
