@@ -84,8 +84,8 @@ async function main(): Promise<number> {
       isController = command.path[0] === 'run';
       // The systemd unit sends SIGHUP to reload. Unlike a repeated Ctrl+C, a repeated SIGHUP never forces the exit.
       if (isController) process.on('SIGHUP', () => stop.abort(new Fault('CANCELLED', 'stopped')));
-      // Check paths for `doctor` and for the commands that change containers. The latter are marked with `drains`,
-      // which means that they finish their running steps after Ctrl+C.
+      // Check that the engine sees the same paths as this process, for `doctor` and for the commands that change
+      // containers. The latter have `drains`, which means that they finish their running steps after Ctrl+C.
       checksPaths = drains || command.path[0] === 'doctor';
     },
     open: async (flags, needs) =>

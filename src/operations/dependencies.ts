@@ -42,7 +42,9 @@ export interface Settings {
   readonly acceptsAnyNode?: boolean;
   /** Set for a check in CI: no engine is asked, and placeholders replace the variables and env files that git lacks. */
   readonly lacksHost?: boolean;
-  /** Set for the check before a request is signed: its plan reads no archived data, fetches no image and is never run. */
+  /**
+   * Set for the check before a request is signed: its plan reads no archived data, fetches no image and is never run.
+   */
   readonly plansQuickly?: boolean;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;

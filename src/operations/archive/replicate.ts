@@ -75,7 +75,9 @@ export interface ReplicationResult extends ArchiveCopyResult {
 
 export interface ReplicateOptions extends TransferListeners {
   readonly signal: AbortSignal;
-  /** Copies and repairs only these archives, which may be safety archives. The default is what the replica would keep. */
+  /**
+   * Copies and repairs only these archives, which may be safety archives. The default is what the replica would keep.
+   */
   readonly ids?: readonly string[];
 }
 

@@ -66,7 +66,9 @@ export async function readHostFiles(
   }
   return [...files.values()];
 
-  /** A mount may be declared through a committed link, which the archive keeps. The file belongs at the link's target. */
+  /**
+   * A mount may be declared through a committed link, which the archive keeps. The file belongs at the link's target.
+   */
   function findRestoredPath(hostPath: string, repositoryPath: string, kind: string): string {
     return (
       (overlay !== null && (kind === 'secret' || kind === 'config') && pathWithin(overlay, hostPath)) || repositoryPath

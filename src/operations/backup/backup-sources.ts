@@ -31,8 +31,8 @@ export const selectResticSources = (
   new Set(captured.filter(({ location: holder }) => isForRestic(settings, holder)).map(({ source }) => source));
 
 /**
- * A service without a `quiesce` setting is stopped if it can write data that is backed up. A one-shot is paused instead,
- * because starting it again would repeat its work.
+ * A service without a `quiesce` setting is stopped if it can write data that is backed up. A one-shot is paused
+ * instead, because starting it again would repeat its work.
  */
 export function chooseQuiesceModes(
   { resolved }: HookSubject,

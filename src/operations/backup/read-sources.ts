@@ -234,7 +234,9 @@ class SourceReader {
     }
   }
 
-  /** Quiesces the services that are set to `stop` or `pause`, and those with `auto` that can write to the changed data. */
+  /**
+   * Quiesces the services that are set to `stop` or `pause`, and those with `auto` that can write to the changed data.
+   */
   async #stopWriters(changed: readonly SourceCopy[]): Promise<void> {
     const { stack, project, signal, move, note } = this.#input;
     const writers = changed.flatMap((copy) => this.#listAutoWriters(copy));
@@ -285,7 +287,9 @@ class SourceReader {
     return containers.flatMap(({ state, service }) => (state === 'running' || state === 'restarting' ? service : []));
   }
 
-  /** The engine kills a service that outlasts its `stop_grace_period`. Swarm keeps no record of a task that it stopped. */
+  /**
+   * The engine kills a service that outlasts its `stop_grace_period`. Swarm keeps no record of a task that it stopped.
+   */
   async #findKilledServices(): Promise<ReadonlySet<string>> {
     const { stack, project, sources } = this.#input;
     if (isSwarmStack(this.#ctx, stack) || sources.every(({ services }) => services.length === 0)) return new Set();

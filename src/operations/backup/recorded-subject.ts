@@ -1,5 +1,6 @@
-// Describes a stack from the record of its last deploy, so that a stack that cannot be deployed any more is still backed
-// up. A stray folder in the overlay, a deleted env file or a revoked grant stops deploys, while the services keep writing.
+// Describes a stack from the record of its last deploy, so that a stack that cannot be deployed any more is still
+// backed up. A stray folder in the overlay, a deleted env file or a revoked grant stops deploys, while the services
+// keep writing.
 import { buffer } from 'node:stream/consumers';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import type { ComposeMount, ComposeProject } from '../../core/compose/project.ts';
@@ -22,7 +23,9 @@ import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { readLastManifest } from './blob-writer.ts';
 
 export interface BackupSubject extends HookSubject {
-  /** Why the deployed revision cannot be resolved any more. No job can run then, because a job needs Compose's model. */
+  /**
+   * Why the deployed revision cannot be resolved any more. No job can run then, because a job needs Compose's model.
+   */
   readonly obstacle?: string;
 }
 

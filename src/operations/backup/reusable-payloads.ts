@@ -17,7 +17,9 @@ export class ReusablePayloads {
   /** The blobs that `retain` protected from garbage collection. The caller releases them. */
   readonly retainedDigests: string[] = [];
 
-  /** `store` must not fall back to replicas. With `isFull` nothing is reused, but the next backup can reuse this one. */
+  /**
+   * `store` must not fall back to replicas. With `isFull` nothing is reused, but the next backup can reuse this one.
+   */
   constructor(deps: Dependencies, store: ArchiveStore, stack: string, isFull: boolean) {
     this.#deps = deps;
     this.#store = store;

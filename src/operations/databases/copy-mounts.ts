@@ -15,9 +15,9 @@ const [MAX_NAME_BYTES, MAX_FOLDER_BYTES] = [100, 155];
 export const isKernelPath = (path: string): boolean => ['/dev', '/proc', '/sys'].some((root) => isWithin(path, root));
 
 // The arguments are the data directory, whose content is left out, and the mount points. Each entry is a line of `MODE
-// UID GID CONTENT PATH`, where the content is base64, or a dash for a folder. A folder of media or old dumps has nothing
-// that the server needs, so each mount gets 200 entries and 32 MiB, and a file must be smaller than 16 MiB. The engine
-// writes /etc/hostname at each start, so a newer file of the server's user is a log or a lock.
+// UID GID CONTENT PATH`, where the content is base64, or a dash for a folder. A folder of media or old dumps has
+// nothing that the server needs, so each mount gets 200 entries and 32 MiB, and a file must be smaller than 16 MiB. The
+// engine writes /etc/hostname at each start, so a newer file of the server's user is a log or a lock.
 const SCRIPT = String.raw`
 data=$1
 shift

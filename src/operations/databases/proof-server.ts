@@ -1,4 +1,5 @@
-// Defines the empty server into which a backup replays a dump: the live one's image and settings, on storage of its own.
+// Defines the empty server into which a backup replays a dump: the live one's image and settings, on storage of its
+// own.
 import { posix } from 'node:path';
 import { editModel } from '../../core/compose/edit-model.ts';
 import { escapeDollars, listMounts, listServiceFiles } from '../../core/compose/project.ts';

@@ -39,7 +39,9 @@ function isChanged({ applied, resolved, images }: EvaluatedStack, service: strin
   return after !== undefined && (!isSameDefinition(before, after) || images.updates[service] !== undefined);
 }
 
-/** Reads the log of the service that is failing in this evaluation. Returns null if none is, or if it printed nothing. */
+/**
+ * Reads the log of the service that is failing in this evaluation. Returns null if none is, or if it printed nothing.
+ */
 export async function readProblemLog(ctx: OperationContext, evaluated: EvaluatedStack): Promise<KeptLog | null> {
   const cause = sortByCause(evaluated, evaluated.health.problems).find(
     ({ containerId, taskId }) => containerId ?? taskId,

@@ -1,5 +1,5 @@
-// Leaves the live stack to its jobs, backups and restarts while a deploy rehearses its update, and takes it back for the
-// steps that follow. Only another deploy, a prune and a restore wait for the rehearsal.
+// Leaves the live stack to its jobs, backups and restarts while a deploy rehearses its update, and takes it back for
+// the steps that follow. Only another deploy, a prune and a restore wait for the rehearsal.
 
 import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';

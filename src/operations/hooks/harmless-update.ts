@@ -15,8 +15,8 @@ import { computeHooksDigest } from './hooks-digest.ts';
 const RELABEL_CAUSES: readonly Change['cause'][] = ['definition-changed', 'parent-recreated', 'dependency-anew'];
 
 /**
- * Whether the update only changes labels, or hands new files to containers that keep running, and its hooks have nothing
- * new to run.
+ * Whether the update only changes labels, or hands new files to containers that keep running, and its hooks have
+ * nothing new to run.
  */
 export function isHarmlessUpdate(evaluated: EvaluatedStack, attempt: Attempt | null): boolean {
   const { stack, snapshot, applied, resolved, diff, images } = evaluated;

@@ -42,8 +42,8 @@ export async function runPhase(
   const { stack, snapshot, resolved } = subject;
   const { actions: declared, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
   const due = options.remainder?.actions ?? declared;
-  // Skip HTTP actions in a rehearsal's or drill's temporary stack, because they would reach a live address. A rehearsal
-  // lists them as not exercised, and a drill fails.
+  // A rehearsal skips HTTP actions, which would reach a live address, and lists them as not exercised. A drill does not
+  // skip them, but blocks the request and fails.
   const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(due) : due;
   if (actions.length === 0) return null;
   // Register the deployed secrets for redaction, because an action may print the environment of a container that an

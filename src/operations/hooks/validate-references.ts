@@ -152,7 +152,8 @@ function validateAction(
       if (job.context === 'exec') checkService(job.service, allServices, location, severity);
       // A job container is created from the new revision, so its service must exist there.
       if (job.context === 'container') {
-        // The project lacks the networks and volumes of a profile that is not enabled, so only the job's run checks them.
+        // The project lacks the networks and volumes of a profile that is not enabled, so only the job's run checks
+        // them.
         if (job.service !== null && !services.includes(job.service) && declaredServices.includes(job.service)) break;
         if (job.service !== null) checkService(job.service, services, location, 'error');
         diagnostics.push(...validateJobResources(job, desired));

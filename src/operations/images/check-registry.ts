@@ -48,7 +48,9 @@ export function isImageCheckDue({ deps }: OperationContext, { name, imageSchedul
   );
 }
 
-/** An image that did not come from its tag's repository must not be replaced by whatever has that name in a registry. */
+/**
+ * An image that did not come from its tag's repository must not be replaced by whatever has that name in a registry.
+ */
 const followsRegistry = (service: DesiredService, { digest }: ImagePin): boolean =>
   service.pullPolicy !== 'never' &&
   !service.image.includes('@') &&

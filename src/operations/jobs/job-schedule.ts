@@ -30,7 +30,9 @@ export interface JobStatus extends ScheduleStatus {
  */
 const MAX_AHEAD_MS = 86_400_000;
 
-/** Lists the deployed jobs with `manual` or `schedule`, and any other that is running. It works without a controller. */
+/**
+ * Lists the deployed jobs with `manual` or `schedule`, and any other that is running. It works without a controller.
+ */
 export function listJobStatuses(deps: Dependencies, stack: string): readonly JobStatus[] {
   const applied = deps.store.applied(stack);
   if (!applied?.hooks) return [];

@@ -1,4 +1,5 @@
-// Runs a job of the deployed revision outside any hook. The job has a lease of its own, so its stack can still be healed.
+// Runs a job of the deployed revision outside any hook. The job has a lease of its own, so its stack can still be
+// healed.
 
 import { posix } from 'node:path';
 import { listActionScripts } from '../../core/diff/job-fixes.ts';

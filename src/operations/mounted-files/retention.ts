@@ -1,5 +1,5 @@
-// Keeps what old containers have mounted until a deploy has succeeded. A bind mount is tied to an inode, so a folder that
-// is removed stays empty for its containers even when it is created again.
+// Keeps what old containers have mounted until a deploy has succeeded. A bind mount is tied to an inode, so a folder
+// that is removed stays empty for its containers even when it is created again.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';

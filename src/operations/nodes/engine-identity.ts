@@ -38,7 +38,9 @@ export function getConnection(deps: Pick<Dependencies, 'nodeConnections'>, node:
   return connection;
 }
 
-/** Lists the other nodes whose recorded engine has this ID, unless the operator has confirmed that they are distinct. */
+/**
+ * Lists the other nodes whose recorded engine has this ID, unless the operator has confirmed that they are distinct.
+ */
 export function listTwins(deps: IdentityDependencies, node: string, id: string): readonly string[] {
   const records = deps.state.controller.engines.entries();
   const own = records.get(node);

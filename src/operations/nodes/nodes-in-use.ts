@@ -13,8 +13,8 @@ export const listNodeStacks = (deps: Pick<Dependencies, 'store' | 'state'>, node
     .sort();
 
 /**
- * Lists the configured nodes. A controller of other nodes may have no engine of its own, so `local` counts only if it is
- * configured, or if a stack is deployed on it or declared for it in `fleet`.
+ * Lists the configured nodes. A controller of other nodes may have no engine of its own, so `local` counts only if it
+ * is configured, or if a stack is deployed on it or declared for it in `fleet`.
  */
 export function listNodesInUse(ctx: OperationContext, fleet?: LoadedFleet | null): readonly string[] {
   const { deps, nodeNames } = ctx;

@@ -48,7 +48,9 @@ export function listWrittenFiles(store: Store, stack: string): LocalDataQuery['f
   return Object.entries(store.written(stack)).map(([path, line]) => ({ path, oid: line.split(' ')[1] ?? '' }));
 }
 
-/** Whether an owner or mode below `location` differs from what a fresh copy would get, as with `chmod 600 acme.json`. */
+/**
+ * Whether an owner or mode below `location` differs from what a fresh copy would get, as with `chmod 600 acme.json`.
+ */
 export async function hasCustomPermissions({ hostFiles }: Dependencies, location: string): Promise<boolean> {
   for await (const { kind, mode, uid } of hostFiles.walk(location))
     if (kind !== 'other' && ((mode & 0o006) !== 0o004 || uid !== process.getuid?.())) return true;

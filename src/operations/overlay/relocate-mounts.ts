@@ -51,7 +51,10 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
   );
 }
 
-/** Whether a cached result still matches the overlay, which must be available. Throws when its mounts are no longer safe to use. */
+/**
+ * Whether a cached result still matches the overlay, which must be available. Throws when its mounts are no longer safe
+ * to use.
+ */
 export async function isPlacementCurrent(
   deps: Dependencies,
   request: ResolveRequest,

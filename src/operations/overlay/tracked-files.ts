@@ -124,7 +124,10 @@ export class OverlayRoot {
     return Object.fromEntries(Object.entries(written).filter(([file]) => wanted.has(file) || mayDelete(file)));
   }
 
-  /** Whether git, run in the overlay, left another committed version of a file that is about to change. That is no conflict. */
+  /**
+   * Whether git, run in the overlay, left another committed version of a file that is about to change. That is no
+   * conflict.
+   */
   async #wasCheckedOut({ path, oid }: FileToWrite, line: string | undefined): Promise<boolean> {
     if (line === undefined) return false;
     const known = parseLine(line);

@@ -1,6 +1,6 @@
 // Handles an `extends` whose target a preview cannot know: a private variable chooses it, or its file is on the host.
-// Both revisions are resolved without it, and what a service inherits is taken from the real state. That holds only while
-// nothing but image versions change.
+// Both revisions are resolved without it, and what a service inherits is taken from the real state. That holds only
+// while nothing but image versions change.
 import { isNode, parseAllDocuments, visit } from 'yaml';
 import { asMap } from '../../core/json.ts';
 import { listChangedFiles } from '../../core/plan/changed-files.ts';

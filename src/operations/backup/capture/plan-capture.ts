@@ -169,7 +169,9 @@ export interface NextBackup {
   readonly dataCtx: OperationContext;
 }
 
-/** Plans a backup without starting it. `payloads` reaches its sources. Throws NOT_FOUND if the stack is not deployed. */
+/**
+ * Plans a backup without starting it. `payloads` reaches its sources. Throws NOT_FOUND if the stack is not deployed.
+ */
 export async function planNextBackup(
   parent: OperationContext,
   stack: string,

@@ -1,4 +1,5 @@
-// Resolves the links in the host paths that stacks mount, because two stacks can reach one folder under different names.
+// Resolves the links in the host paths that stacks mount, because two stacks can reach one folder under different
+// names.
 import { Semaphore } from '../../../core/async/concurrency.ts';
 import { ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
