@@ -1,4 +1,5 @@
-// Resolves one revision of one stack with placeholders, and records what that leaves unknown.
+// Resolves one revision of one stack for the preview of a pull request, with placeholders in place of private values.
+// It also records what remains unknown because the real values were not read.
 
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { computeBlobOid } from '../../core/blob-oid.ts';
@@ -24,7 +25,10 @@ import { findHiddenExtends, type HiddenExtends, removeHiddenExtends } from './hi
 import { PlaceholderPorts, type PlaceholderScope } from './placeholder-ports.ts';
 import { findPlainEnvFiles, spellOutEnvFiles } from './spell-out-env-files.ts';
 
-/** Compose inherits these from the controller. The substitutes have the same length, which keeps the columns of errors. */
+/**
+ * Compose would inherit these variables from the controller, so a preview renames their uses and gives the new names
+ * placeholders. The new names have the same length, so that errors still point at the right column.
+ */
 const INHERITED = { HOME: 'H0ME', PATH: 'P4TH' };
 const INHERITED_USE = /(?<!\$)((?:\$\$)*\$\{?)(HOME|PATH)\b/g;
 const INTERPOLATED_FILE = /\.ya?ml$|env[^/]*$/;
@@ -36,7 +40,10 @@ export interface PlaceholderRevision extends PublicRevision {
   readonly snapshot: FleetSnapshot;
   readonly resolved: Resolved;
   readonly modelText: string;
-  /** By service, the uses of variables that its resolved definition does not reflect. */
+  /**
+   * For each service, the uses of variables that its resolved definition does not show, such as a placeholder that
+   * Compose has turned into a boolean. See `#findConversions`.
+   */
   readonly conversions: ReadonlyMap<string, string>;
   /** The result can be compared only with other versions that were resolved with the same placeholders. */
   computeVersion(): Promise<StackVersion>;
@@ -44,7 +51,7 @@ export interface PlaceholderRevision extends PublicRevision {
 
 export class PlaceholderResolve {
   readonly ports: PlaceholderPorts;
-  /** The env and Compose files of which not even the variables are known. */
+  /** The env and Compose files for which the preview had to guess which variables they set. */
   guessed: readonly string[] = [];
   /** The words of the Compose and env files in git. */
   words: ReadonlySet<string> = new Set();
@@ -86,7 +93,8 @@ export class PlaceholderResolve {
     this.hiddenExtends = findHiddenExtends(inputs, this.#placeholders, this.guessed.length > 0);
     const resolver = new Resolver(deps);
     const closed = await resolver.resolve(this.#stack, this.#snapshot, signal, { closed: true });
-    // Closed secrets all count as not generated yet, which would look like a lost vault.
+    // A preview does not read the vault, so every secret counts as not generated yet. That would look like a lost
+    // vault, so the list is cleared.
     const resolved = { ...closed, unminted: [] };
     const modelText = await resolved.modelText(signal);
     const computeVersion = () =>
@@ -104,7 +112,10 @@ export class PlaceholderResolve {
     };
   }
 
-  /** A private variable may name a folder of the stack as well as one of the host. */
+  /**
+   * Tells the check of host access which texts contain a placeholder. Such a path is unknown, because the real value
+   * may name a folder of the stack as well as one of the host.
+   */
   #getSettings(): Dependencies['settings'] {
     const { settings } = this.#restricted;
     const isUnknown = (text: string): boolean => this.#placeholders.occursIn(text);
@@ -162,7 +173,10 @@ export class PlaceholderResolve {
     }
   }
 
-  /** Compose would open an absolute `env_file` itself. It gets the placeholders in the way in which it gets an archive's copy. */
+  /**
+   * Compose would read an absolute `env_file` from the host itself. So a version with placeholders is added to the
+   * commit's file listing, at the path where an archive would keep that host file.
+   */
   async #redirectAbsoluteFiles({ hostFiles }: Resolution): Promise<void> {
     const copies: TreeEntry[] = [];
     for (const { path, repositoryPath, kind } of hostFiles.values()) {
@@ -178,8 +192,9 @@ export class PlaceholderResolve {
   }
 
   /**
-   * Compose turns the placeholder in `privileged: ${X}` into a plain `true`, which equals a literal one. And where it is
-   * unknown whether a variable is set, its default equals a literal too.
+   * Finds the uses of variables that the resolved model hides. Compose turns the placeholder in `privileged: ${X}` into
+   * a plain `true`, which looks like a literal one. Where it is unknown whether a variable is set, its default also
+   * looks like a literal.
    */
   #findConversions({ services }: StagedInputs): Pick<PlaceholderRevision, 'templates' | 'conversions'> {
     const templates = new Map<string, Record<string, string>>();

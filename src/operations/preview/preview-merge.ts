@@ -1,4 +1,5 @@
-// Plans what the controller would do after the merge of a pull request, using only the restricted ports.
+// Plans what the controller would do after the merge of a pull request, using only the restricted dependencies of
+// restricted-ports.ts.
 
 import { resolve } from 'node:path';
 import { mapTexts, type PlanReport, type StackReport } from '../../core/markdown/plan.ts';
@@ -35,7 +36,8 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   if (changedPaths.length > MAX_CHANGED_PATHS) throw notPreviewed('the pull request changes more than 5,000 files');
   const merge = await mergeInMemory({ ...input, target: current.listing });
   const deps = restrictDependencies(ctx.deps, merge.source, signal);
-  // What one comment shows of the placeholders must not help the next commit.
+  // The placeholders differ for each head commit, so that the author cannot use what a pull request comment reveals
+  // about them to craft the next commit.
   const placeholders = new Placeholders(`${deps.state.controller.salt.get()} ${head}`);
   const scope = {
     placeholders,
@@ -107,9 +109,12 @@ interface Selection {
   /** The stacks to evaluate. */
   readonly declared: readonly string[];
   readonly removed: readonly string[];
-  /** Only settings change that neither Compose nor the engine has to check. */
+  /** The stacks whose only changes are settings that neither Compose nor the engine has to check. */
   readonly configured: readonly string[];
-  /** The controller loads these, but placeholders do not suffice for that. */
+  /**
+   * The stacks that the controller can load with the real private values, but the preview cannot load with
+   * placeholders.
+   */
   readonly unloadable: readonly string[];
 }
 
@@ -137,9 +142,10 @@ function selectStacks(
     const deployed = ctx.deps.store.applied(name)?.desired;
     if (
       settings.some(({ path }) => /^(?:hooks|jobs|backup|adopt|onDataLeft)/.test(path)) ||
-      // A stack that stays invalid in the same way has not changed, and must still not pass.
+      // A stack that was invalid and keeps the same errors does not count as changed. If the pull request touches its
+      // files, it is evaluated anyway, so that the check does not pass.
       (!stack && !real.stacks.has(name) && isTouched(after, name)) ||
-      // A private variable may lead to a tracked file that its placeholder does not.
+      // The real value of a private variable may make the stack use a changed file, which its placeholder does not.
       (stack && isTouched(real, name) && !isTouched(before, name)) ||
       (stack &&
         (deployed?.hasPrivateEnv || deployed?.hostInputs) &&

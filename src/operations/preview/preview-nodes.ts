@@ -1,4 +1,4 @@
-// Evaluates the stacks of a preview on their own nodes, each through restricted ports.
+// Evaluates each stack of a pull request's preview on its own node, with the restricted dependencies of that node.
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -55,7 +55,10 @@ export class PreviewNodes implements FleetAccess {
     return created;
   }
 
-  /** Lists the stacks of unreachable nodes separately. Throws if all are, so that the preview is tried again later. */
+  /**
+   * Lists the stacks of unreachable nodes separately. Throws if that leaves no stack, so that the preview is tried
+   * again later.
+   */
   async evaluate(
     names: readonly string[],
     snapshot: FleetSnapshot,

@@ -1,5 +1,5 @@
-// Resolves stacks for a preview: secrets and host files stay closed, and the result can still be compared with the live
-// containers.
+// Resolves stacks for the preview of a pull request. Secrets and host files are not read, but the result can still be
+// compared with the live containers.
 
 import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
@@ -25,7 +25,9 @@ import type { PlaceholderScope } from './placeholder-ports.ts';
 import { PlaceholderResolve, type PlaceholderRevision } from './placeholder-resolve.ts';
 import { containsChange } from './tracked-inputs.ts';
 
-/** The diff has one entry per container, and the conflict check one per port. */
+/**
+ * These limits bound the work of a preview: the diff has one entry per container, and the conflict check one per port.
+ */
 const MAX_CONTAINERS = 1_000;
 const MAX_PORTS = 2_000;
 
@@ -42,18 +44,20 @@ interface Reference {
   readonly resolve: PlaceholderResolve;
 }
 
-/** These errors hold whatever the files that were not read contain. */
+/**
+ * Whether the error is one of syntax or schema, and so holds whatever the files that the preview did not read contain.
+ */
 export const isSyntaxError = ({ code, summary }: Diagnostic): boolean =>
   /^(?:YAML_|SPEC_INVALID)/.test(code) || (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary));
 
 export class PreviewResolver extends Resolver {
-  /** By the desired state that `resolve` returned. */
+  /** How each desired state that `resolve` returned was predicted. The key is that desired state. */
   readonly predictions = new Map<Desired, Prediction>();
   readonly #deps: { readonly real: Dependencies; readonly restricted: Dependencies };
   readonly #reader: FleetReader;
   readonly #scope: PlaceholderScope;
 
-  /** Only the stored state is read from `real`, and whether paths exist. */
+  /** The unrestricted dependencies in `real` are only used to read the stored state, and to ask whether paths exist. */
   constructor(real: Dependencies, restricted: Dependencies, reader: FleetReader, scope: PlaceholderScope) {
     super(restricted);
     this.#deps = { real, restricted };
@@ -132,14 +136,17 @@ export class PreviewResolver extends Resolver {
     }
   }
 
-  /** The tracked branch comes first. It differs from what is deployed while a stack is held, restored or failing. */
+  /**
+   * Finds the stored results against which the proposed version is compared: first the tracked branch's, then the
+   * deployed one. The two differ while a stack is held, restored or failing.
+   */
   async #findReferences(name: string, deployed: Desired | undefined): Promise<readonly Reference[]> {
     const { store, state } = this.#deps.real;
     const references: Reference[] = [];
     const candidates = [store.resolved(name), state.stack.resolvedFromGit.get(name)].flatMap((real) => real ?? []);
     for (const real of deployed ? candidates : []) {
       const reference = await this.#resolveStored(real);
-      // A plan of a restore stores a result for other data locations.
+      // Planning a restore also stores a result, but for other data locations. Such a result cannot be used here.
       const isUsable = real.digest === deployed?.digest || real.inputDigest === reference?.baseline.desired.inputDigest;
       if (!reference || !isUsable) continue;
       references.push(reference);
@@ -150,7 +157,10 @@ export class PreviewResolver extends Resolver {
     return applied ? [...references, applied] : references;
   }
 
-  /** Null if the revision is not in git, as that of a restore, or does not resolve with placeholders. */
+  /**
+   * Resolves the revision of a stored result again with placeholders. Returns null if that fails, or if the revision is
+   * not in git, like that of a restore.
+   */
   async #resolveStored(real: Desired): Promise<Reference | null> {
     try {
       const snapshot = await this.#reader.read(real.revision);
@@ -163,7 +173,10 @@ export class PreviewResolver extends Resolver {
     }
   }
 
-  /** An error that a placeholder may have caused is no verdict on the branch. */
+  /**
+   * Keeps only the errors that are certain. An error that a placeholder may have caused does not show that the pull
+   * request is wrong, so if all are of that kind, the stack is reported as not previewed.
+   */
   #judgeErrors(
     error: InvalidStack,
     { guessed, hiddenExtends, ports }: PlaceholderResolve,
@@ -182,7 +195,10 @@ export class PreviewResolver extends Resolver {
     return notPreviewed(`the values that were not read decide whether this is an error: ${error.message}`);
   }
 
-  /** Whether no container can hold a private value, so that a direct comparison with them confirms no guess. */
+  /**
+   * Whether the stack's containers cannot hold any private value. Only then may the preview compare with them directly.
+   * Otherwise the author of a pull request could guess a value, and see in the diff whether it matches.
+   */
   #isFromGitAlone(
     references: readonly Reference[],
     { ports }: PlaceholderResolve,
@@ -199,7 +215,10 @@ export class PreviewResolver extends Resolver {
     );
   }
 
-  /** Whether a placeholder's port is taken says nothing about the real one. */
+  /**
+   * Drops the published ports that are placeholders, because a conflict over such a port says nothing about the real
+   * one.
+   */
   #withoutUnknownPorts(desired: Desired): Desired {
     const services = desired.services.map((service) => ({
       ...service,
@@ -222,7 +241,10 @@ const listHostVariables = (resolves: readonly PlaceholderResolve[]): ReadonlySet
       .filter((name) => !resolves.some(({ words }) => words.has(name))),
   );
 
-/** Someone may have started such a service by hand, and whether its container matches would confirm a guess. */
+/**
+ * Makes the hash of each service that is not deployed yet unknown. Someone may have started such a service by hand, and
+ * whether its container matches would tell the author of the pull request if a guessed private value is right.
+ */
 function hideNewServices(desired: Desired, deployed: Desired | undefined): Desired {
   const isNew = (name: string): boolean => deployed?.services.every((old) => old.name !== name) === true;
   return { ...desired, services: desired.services.map((one) => (isNew(one.name) ? withUnknownHash(one) : one)) };

@@ -49,7 +49,7 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
     const denied = findNotPreviewed(evaluation.diagnostics);
     const certain = evaluation.diagnostics.filter(isSyntaxError);
     if (denied && certain.length > 0) return { name, outcome: 'invalid', diagnostics: certain };
-    // The loader puts the file's name first.
+    // The loader's message starts with the file's name, which is moved to the end here.
     if (denied) return reportNotPreviewed(name, denied.summary.replace(/^(.*?): (.*)$/, '$2 ($1)'));
     return { name, outcome: 'invalid', diagnostics: evaluation.diagnostics };
   }
@@ -68,7 +68,8 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
   const prediction = evaluated && context.nodes.findPrediction(evaluated);
   if (!evaluated || !prediction) return reportNotPreviewed(name, `it could not be resolved (${fault?.code})`);
   if (prediction.obstacle) return reportNotPreviewed(name, prediction.obstacle);
-  // Whether such containers match would confirm a guess of their environment.
+  // The stack has containers, but no stored result to compare with. A diff against the containers would tell the author
+  // of the pull request whether a guess of their environment is right.
   if (!prediction.real && listWorkloads(evaluated.index, evaluated.resolved.desired.project).length > 0)
     return fault?.code === 'PROJECT_CONFLICT'
       ? { name, outcome: 'blocked', diagnostics: [describeFault(fault)] }
@@ -169,7 +170,10 @@ export function addSettings(
   };
 }
 
-/** A path is given as in the repository. One elsewhere on the host is shown only if git has it too. */
+/**
+ * Hides the host's paths in the list of data that would be left behind. A path in the project folder or the overlay
+ * becomes a repository path. Any other path is shown only if git has it too.
+ */
 function publishLeftBehind(deps: Dependencies, evaluated: EvaluatedStack, prediction: Prediction): LeftBehind[] {
   const roots = [getTreeDir(deps.settings.stateDir, evaluated.name), deps.hostFiles.overlay ?? []].flat();
   const inGit = [...(prediction.baseline?.desired.services ?? []), ...prediction.proposed.desired.services].flatMap(

@@ -44,7 +44,10 @@ function restrictSource(source: ReadOnlySource, signal: AbortSignal): Source {
   );
 }
 
-/** The checks of storage take a refusal to mean that a location may hold data. The resolver has placeholders instead. */
+/**
+ * Refuses every access to host files. The storage checks take a refusal to mean that a location may hold data. The
+ * resolver does not use this port, but gets placeholders from `PlaceholderPorts`.
+ */
 function restrictHostFiles({ hostFiles }: Dependencies): HostFiles {
   const { overlay, isOverlayOnNode = false, allowedDirectories } = hostFiles;
   const refuse = () => Promise.reject(notPreviewed(HOST_FILE));
@@ -105,7 +108,8 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     // The checks for stranded data need the names in a stack's project folder. They are not published.
     exists: (path) => files.exists(path),
     listUntracked: (query) => files.listUntracked(query),
-    // These would compare the branch's content with the host's, and so confirm a guess.
+    // The real methods would compare the pull request's files with those on the host, which would tell its author
+    // whether a guess of their content is right.
     edited: async () => [],
     conflicts: async () => [],
     changed: async () => [],
@@ -115,12 +119,12 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     composeVersion: () => engine.composeVersion(signal),
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
     observeImages: () => engine.observeImages(signal),
-    // A comparison with the running values would confirm a guess.
+    // A comparison with a running container would tell the pull request's author whether a guessed value is right.
     readSettings: () => Promise.reject(notPreviewed('it takes over running containers')),
     readFile: () => Promise.reject(notPreviewed('it takes over running containers')),
     async resolve(input) {
       assertComposeConfined(input, findTree(input.directory));
-      // The faster run needs more memory than the limits of a preview allow for.
+      // With `sourceTexts`, Compose may be run in a faster way that needs more memory than a preview is allowed.
       return engine.resolve({ ...input, sourceTexts: undefined, signal });
     },
   };

@@ -1,14 +1,15 @@
-// Replaces the variables in the paths of `env_file`, because Compose is confined only where it gets plain paths.
+// Replaces the variables in `env_file` paths with their values. A preview must keep Compose from reading host files,
+// and can check that only for paths without variables.
 import { asMap } from '../../core/json.ts';
 import type { Placeholders } from '../../core/preview/placeholders.ts';
 import { interpolate, withoutUnset } from '../../core/render/interpolation.ts';
 import { findEnvFileRanges } from '../resolve/inputs/sealed-inputs.ts';
 import type { StagedInputs } from '../resolve/inputs/stage-inputs.ts';
 
-/** Compose does not read the env files of a service whose profile is disabled. */
+/** The path given to an env file that only services with a disabled profile use. Compose does not read such a file. */
 const UNUSED_PATH = 'unused.env';
 
-/** Maps each path as it is written to a plain one. A path that a private value chooses is left out. */
+/** Maps each `env_file` path with variables to its expansion. A path that depends on a private value is left out. */
 export function findPlainEnvFiles(inputs: StagedInputs, placeholders: Placeholders): ReadonlyMap<string, string> {
   const expansions = new Map<string, Set<string | null>>();
   for (const [service, parts] of inputs.services)

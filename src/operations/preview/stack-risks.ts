@@ -34,7 +34,7 @@ export function listAccess({ stateDir }: Dependencies['settings'], revision: Mod
   ].map(describeHostAccess);
 }
 
-/** Making a mount read-only grants nothing. */
+/** Lists the host access that is new in `after`. Making an existing mount read-only does not count as new access. */
 export const listAccessRisks = (before: readonly string[], after: readonly string[]): readonly Risk[] =>
   toRisks(
     'access',

@@ -14,7 +14,7 @@ import { findReplacement } from '../guards/blocking-states.ts';
 import { getDrillStatus } from '../restore/drill/drill-schedule.ts';
 import { listLaggingReplicas } from './lagging-replicas.ts';
 
-/** The most serious kind comes first. */
+/** The kinds of warnings about a stack's backups, with the most serious one first. */
 const WARNING_KINDS = [
   'failing',
   'overdue',
@@ -180,7 +180,7 @@ function* listArchiveWarnings(
     };
 }
 
-/** Returns an empty string if the settings reach all data. */
+/** Describes the data that backups leave out. Returns an empty string if the backup settings cover all data. */
 function describeLeftOut({ unlisted, unallowed }: BackupNeeds): string {
   const permission = "the host's permission in `archives.hostRoots` of windlass.yaml";
   return [

@@ -59,7 +59,8 @@ export async function collectStatus(
     omitted: { archives: 0, requests: omitted, receipts: Math.max(0, receipts.length - MAX_REQUESTS) },
     problems,
   };
-  // Clones look entries up by these names and by digests, so a secret that happens to occur in one must not alter it.
+  // In a git clone, the CLI looks up the document's entries by these names and digests. They are not redacted, even if
+  // a secret happens to occur in one.
   const names = new Set([...stacks, ...requests.map(({ id }) => id)]);
   const digests = new Set([
     ...(archives ?? []).flatMap((entry) => [
@@ -73,7 +74,10 @@ export async function collectStatus(
   return { identity: getStatusIdentity(deps), commit, ...redactJson(content, redact), replicaOnly };
 }
 
-/** Uses what the last replication saw, because listing a remote store for every document would be too slow. */
+/**
+ * Lists the IDs of the archives that only a replica has, or null if they are unknown or too many. It uses what the last
+ * replication saw, because listing a remote store for every document would be too slow.
+ */
 function listReplicaOnly(deps: Dependencies, archives: readonly PublishedArchive[] | null): readonly string[] | null {
   const ids = new Set<string>();
   for (const { name, has } of listReplicaStatuses(deps)) {

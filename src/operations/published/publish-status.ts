@@ -69,7 +69,8 @@ export async function copyStatus(
   const { statusWriter: writer, state } = ctx.deps;
   if (!writer) return null;
   const sequence = takeSequence(ctx.deps);
-  // A clone that has read the copy refuses the source's document as rolled back, so that one is due again.
+  // A git clone that has read this newer document would refuse the one on the remote as rolled back. So the last push
+  // is forgotten, which makes the next one due.
   state.source.statusPublication.put({ ...readPublication(ctx.deps), pushed: null });
   return pushDocument(ctx, writer, { ...target, sequence }, signal);
 }
@@ -122,7 +123,10 @@ function recordFailure(deps: Dependencies, publication: StatusPublication, fault
   return { failure: message, event };
 }
 
-/** Reads only local state, so it can run every few seconds. A push changes none of it, so it never causes another. */
+/**
+ * Hashes the state that the status document describes, to detect changes. It reads only local state, so it can run
+ * every few seconds. Pushing the document changes none of that state, so one push never causes another.
+ */
 async function digestInputs(deps: Dependencies, commit: string): Promise<string> {
   const { backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs } = deps.state.archive;
   const ledger = deps.trust?.ledger;

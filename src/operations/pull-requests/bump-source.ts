@@ -13,14 +13,14 @@ const MAX_FILES = 200;
 const MAX_TOTAL_BYTES = 4 * 1024 * 1024;
 
 export interface Bump {
-  /** The merge, which exists only in `source`. */
+  /** The commit that merging the pull request would create. It exists only in `source`. */
   readonly commit: string;
   readonly source: Source;
   /** The files that differ from the accepted commit. */
   readonly paths: readonly string[];
 }
 
-/** Returns null if the merge changes anything else, or has a conflict. */
+/** Returns null if the merge changes anything but image versions, or has a conflict. */
 export async function readBump(input: SectionInput): Promise<Bump | null> {
   if (input.changedPaths.length > MAX_FILES) return null;
   return readMerge(input).catch(ignoreCodes('NOT_PREVIEWED', 'GIT_TOO_LARGE'));

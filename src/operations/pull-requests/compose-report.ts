@@ -53,7 +53,10 @@ export function composeReport(
   };
 }
 
-/** The message of any other fault stays in the log: it can name the host's paths, and can differ at every attempt. */
+/**
+ * Turns a fault into a section of the comment. Unless the pull request's content caused the fault, only its code is
+ * shown: the message can name the host's paths, and can differ at every attempt.
+ */
 export function describeFault(fault: Fault, redact: (text: string) => string): Section {
   if (isContentFault(fault))
     return {

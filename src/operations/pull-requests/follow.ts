@@ -9,7 +9,10 @@ import { descendsFrom } from '../source/accept-revision.ts';
 
 /** Each commit costs one API call, so only the newest are searched for merges after a long outage. */
 const MAX_SEARCHED_COMMITS = 200;
-/** An outcome can stay open forever, for example while a stack is suspended. */
+/**
+ * How long a push, or a merged or closed pull request, is followed. A limit is needed because its deploy can stay
+ * pending forever, for example while a stack is suspended.
+ */
 const MAX_FOLLOW_MS = 30 * 24 * 3600_000;
 const MAX_FOLLOWED_PUSHES = 50;
 /**
@@ -65,7 +68,8 @@ export class PullRequestFollower {
     const scanned = pullRequestScans.get(this.#key) ?? tip;
     // Stored before the first API call, so that merges during an outage are found later.
     if (pullRequestScans.get(this.#key) === null) pullRequestScans.put(this.#key, tip);
-    // Listed before the search: a forge may move the branch before it marks the pull request as merged.
+    // The open pull requests are listed before the search for merges, because a forge may move the branch before it
+    // marks the pull request as merged.
     const open = (await this.#forge.listOpenPullRequests(this.#branch, signal)).filter((pull) => this.#isWanted(pull));
     for (const pull of open) {
       const isInTip = await this.#isIn(tip, pull.headCommit);
@@ -115,7 +119,7 @@ export class PullRequestFollower {
     );
   }
 
-  /** With null, the commit is no longer followed. */
+  /** Replaces the stored record of a pushed commit. If `push` is null, the commit is no longer followed. */
   updatePush(commit: string, push: FollowedPush | null): void {
     const pushes = this.listPushes().flatMap((known) => (known.commit === commit ? (push ?? []) : known));
     this.#deps.state.source.pushes.put(this.#key, pushes);

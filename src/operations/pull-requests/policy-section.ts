@@ -101,7 +101,10 @@ async function readFiles(deps: Dependencies, commit: string, paths: readonly str
   return files;
 }
 
-/** Follows the chain as if the pull request were merged. Unlike a policy snapshot, this stores nothing. */
+/**
+ * Works out which policy version would be in effect if the pull request were merged. Unlike `loadPolicySnapshot`, this
+ * stores nothing.
+ */
 async function previewChain(
   { ctx, source, head, base }: SectionInput,
   { anchor, chain, scan, atMs, tip }: PolicySnapshot,
@@ -131,7 +134,8 @@ async function formatDifferences(deps: Dependencies, head: string, proposed: Tru
     const previous = (await readFiles(deps, head, [previousPath])).get(previousPath);
     const before = previous && readPolicy({ path: previousPath, bytes: previous }).version;
     const after = readPolicy({ path, bytes }).version;
-    // The branch could otherwise hide a change by also making it in the previous version.
+    // The previous version must have the digest that the new one names. Otherwise the pull request could hide a change
+    // by also making it in the previous version.
     if (before && after?.policy.previous === before.sha256)
       lines.push(...diffPolicies(before.policy, after.policy).map((change) => `${change.sign} ${change.text}`));
   }

@@ -8,7 +8,7 @@ import type { SectionInput } from './section.ts';
 
 export type PullRequestChanges = Pick<SectionInput, 'base' | 'changedPaths'>;
 
-/** The head and the merge commit must be readable. */
+/** `mirror` must already have the pull request's head commit and, after a merge, its merge commit. */
 export async function readChanges(
   mirror: PullRequestMirror,
   { headCommit, branchTip, merge }: FollowedPullRequest,

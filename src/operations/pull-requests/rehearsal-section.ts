@@ -1,5 +1,5 @@
-// The section for rehearsals: asks for those of an image bump, and shows each stack's result. It never shows a result's
-// message, log or gaps, which can quote the stack's data.
+// Writes the section on rehearsals in a pull request's comment. It asks for rehearsals if only image versions change,
+// and shows each stack's result. It never shows a result's message, log or gaps, which can quote the stack's data.
 import { code, codeBlock, joinBlocks, table } from '../../core/markdown/markdown.ts';
 import { isWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
@@ -18,7 +18,7 @@ import { listRehearsals } from '../rehearse/stored-results.ts';
 import { type Bump, readBump } from './bump-source.ts';
 import { remember, type Section, type SectionInput, type SectionProvider } from './section.ts';
 
-/** As many as there can be open pull requests. */
+/** The number of cached analyses, which is as large as the number of open pull requests can be. */
 const MAX_CACHED = 1_000;
 const HOUR_MS = 3_600_000;
 
@@ -29,7 +29,7 @@ export interface RehearsalJob {
 }
 
 export interface RehearsalRunner {
-  /** Replaces the rehearsals that are wanted for a head. It does not wait for them. */
+  /** Sets the rehearsals that are wanted for a pull request's head commit, replacing earlier ones. It does not wait. */
   request(head: string, jobs: readonly RehearsalJob[]): void;
   /** `code` is that of the error which kept the last try from starting. */
   getProgress(head: string, stack: string): { readonly isRunning: boolean; readonly code?: string | undefined };
@@ -38,7 +38,10 @@ export interface RehearsalRunner {
 interface Analysis {
   readonly tip: string;
   readonly bump: Bump | null;
-  /** The state keeps fewer results than there can be pull requests, and a lost one must not be rehearsed again. */
+  /**
+   * The results seen so far, by stack. The stored state keeps fewer results than there can be pull requests, and an
+   * update whose result was dropped there must not be rehearsed again.
+   */
   readonly seen: Map<string, StoredRehearsal>;
   readonly versions: Map<string, BumpedVersion>;
 }
@@ -74,7 +77,7 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
   const analyses = new Map<string, Analysis>();
   return async (input) => {
     const { ctx, snapshot, head, changedPaths, mergeCommit, isClosed } = input;
-    // The gate's result is a part of the deploy.
+    // After the merge this section is left out, because any rehearsal is then a part of the deploy.
     if (mergeCommit !== null) return null;
     const { deps } = ctx;
     const tip = snapshot.revision.commit;
@@ -102,7 +105,8 @@ export function createRehearsalSection(runner: RehearsalRunner): SectionProvider
       const stored = listRehearsals(deps, name).find(({ result }) => result.revision === head) ?? seen.get(name);
       if (stored) seen.set(name, stored);
       if (isClosed) return stored?.result ?? null;
-      // A result with a basis is that of an earlier merge, and not an operator's.
+      // Without an image bump, only a rehearsal that an operator ran counts. A result with a `basis` comes from an
+      // automatic rehearsal of an earlier trial merge.
       if (!bump) return stored && stored.basis === undefined ? stored.result : null;
       const { version, basis } = describeBasis(deps, stack, snapshot.fleet.stacks, versions.get(name)?.digest);
       const isCurrent =
@@ -167,7 +171,11 @@ async function compareVersions(
   known.set(stack, { inputs, digest: after?.digest ?? inputs, isChanged: !after || before?.digest !== after.digest });
 }
 
-/** Only an inconclusive result depends on the archives, or each backup would repeat every rehearsal. */
+/**
+ * Identifies what a rehearsal's result depends on. `version` covers the proposed and the deployed stack, and `basis`
+ * adds the latest archives. Only an inconclusive result is compared by `basis`, or each backup would repeat every
+ * rehearsal.
+ */
 function describeBasis(
   { store, state }: Dependencies,
   { name, sourceDigest, hooks, jobs }: LoadedStack,

@@ -21,7 +21,7 @@ import { getStacksDir } from '../stack-paths.ts';
 import { remember, type Section, type SectionInput, type SectionProvider } from './section.ts';
 
 const PREVIEW_TIMEOUT_MS = 60_000;
-/** Drift changes a plan without changing any stored state. */
+/** A cached preview expires after this time, because drift changes a plan without changing any stored state. */
 const PREVIEW_MAX_AGE_MS = 10 * 60_000;
 const RETRY_AFTER_MS = 60_000;
 const MAX_DETAIL_LENGTH = 300;

@@ -12,7 +12,7 @@ import { findHandovers, type Handover } from './handover.ts';
 import { excludeNeighbours } from './node-handover.ts';
 import { listKeptStacks } from './renamed-stacks.ts';
 
-/** The `resource` of a handover whose successor is blocked. */
+/** The `resource` of a `Handover` from a removed stack to a new one that may need its data, but cannot be deployed. */
 export const DATA_HANDOVER = 'data';
 
 /** Lists each stack of `outgoing` that waits for a successor on the context's node, whether or not that one can be deployed. */
@@ -49,7 +49,10 @@ export async function findBlockedRenames(
   return blocked;
 }
 
-/** An invalid stack cannot be compared. It may be a rename unless git once declared it next to the removed stack. */
+/**
+ * Finds a new stack that may be a rename of the removed `predecessor`. The `unreadable` stacks could not be evaluated,
+ * so each counts as a possible rename unless git once declared it next to the removed stack.
+ */
 async function findPossibleSuccessor(
   ctx: OperationContext,
   predecessor: Applied,

@@ -60,7 +60,8 @@ export async function findEndedHold(
   if (comparison === 'unknown') return null;
   // If the two commits never resolved at the same time, a renamed host file may be all that has changed.
   if (comparison === 'changed' && (heldCommits.get(stack)?.invalid !== commit || (await resolves(held)))) return hold;
-  // The hold moves on to this commit, because the host files of the earlier one may now be deleted.
+  // The hold stays. It is bound to this commit if the commit resolves, because the host files that the earlier commit
+  // needs may now be deleted.
   const next = comparison !== 'broken' && (await resolves(commit)) ? { commit } : { commit: held, invalid: commit };
   if (readAcceptedCommit(ctx.deps) === commit && findBoundHold(ctx.deps, stack)?.sinceMs === hold.sinceMs)
     heldCommits.put(stack, { sinceMs: hold.sinceMs, ...next });

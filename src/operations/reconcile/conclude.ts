@@ -30,7 +30,8 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
   const isLastAttempt = hasLimitedAttempts(fault) && failures >= getAttemptLimit(fault, facts.oneShotAttempts);
   return {
     outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
-    // Another process holding the lease is no reason to reject the revision, and a gate leaves nothing to undo.
+    // Another process holding the lease is no reason to reject the revision. An update that its rehearsal has stopped
+    // leaves nothing to undo.
     rollBack:
       facts.onFailure === 'rollback' &&
       !facts.isDrift &&

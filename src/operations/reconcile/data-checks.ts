@@ -21,7 +21,7 @@ import { checkSecondCopy } from './renamed-stacks.ts';
 import { checkRuntimeData } from './runtime-change.ts';
 import { checkStrandedData } from './stranded-data.ts';
 
-/** What was found for all stacks of the node together. */
+/** What the checks across all stacks of the node have found, and what the operator has allowed. */
 interface NodeFindings {
   readonly leaving: OutgoingStacks;
   readonly renames: ReadonlyMap<string, Fault>;

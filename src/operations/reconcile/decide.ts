@@ -17,7 +17,7 @@ export type Decision =
   /** A new desired state is due, but must wait. */
   | { readonly kind: 'wait'; readonly outcome: Outcome };
 
-/** The first gate that applies decides. */
+/** Checks the reasons not to deploy in order. The first one that applies decides. */
 export function decide(facts: StackFacts, policy: Policy): Decision {
   if (facts.hold || !facts.needsWork) return { kind: 'skip', outcome: getIdleOutcome(facts) };
   const { oneShotFault: fault, oneShotFailures } = facts;

@@ -1,4 +1,5 @@
-// Records what git declared for the volumes that an earlier version restored under a generation name.
+// Records what git declared for volumes that an earlier release of Windlass restored under a name other than the
+// declared one. A stack's "generation" record holds those other names.
 import { describeDeclaredVolume } from '../../core/render/variant.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';

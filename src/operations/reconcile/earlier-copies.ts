@@ -1,11 +1,12 @@
-// The order in which the copies of a stack take a new revision, for both the controller and `apply`.
+// A stack that runs on several nodes has one "copy" on each. This file gives the order in which the copies take a new
+// revision, for both the controller and `apply`.
 import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /**
- * Lists the copies that must be deployed before this one, first to last. `isInactive` selects those that are held or
- * unreachable. They delay no other copy, unless the new revision may have broken them.
+ * Lists the stack's copies on other nodes that must be deployed before the copy `name`, first to last. `isInactive`
+ * selects those that are held or unreachable. They delay no other copy, unless the new revision may have broken them.
  */
 export function listEarlierCopies(
   { store, state }: Pick<Dependencies, 'store' | 'state'>,

@@ -171,8 +171,8 @@ export class EffectiveRevisions {
 }
 
 /**
- * An attempt that failed before its first hook can be ignored. Partly completed pre hooks may have migrated data that
- * the old version must not see.
+ * Whether the deploy failed before its first hook, so that a heal can ignore it. After that point, partly completed pre
+ * hooks may have migrated data that the old version must not see.
  */
 const failedBeforeHooks = (attempt: Attempt): boolean =>
   !attempt.touched &&

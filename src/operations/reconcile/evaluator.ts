@@ -73,7 +73,10 @@ export class StackEvaluator {
   readonly #node: Node;
   readonly #fleet: FleetAccess;
   readonly #takeovers: TakeoverReviewer;
-  /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
+  /**
+   * Remembers each stack's last desired state. The controller reconciles stacks one by one, yet their order depends on
+   * what the others declare.
+   */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
   constructor(deps: Dependencies, resolver: Resolver, node: Node, fleet: FleetAccess) {
@@ -157,7 +160,8 @@ export class StackEvaluator {
     return evaluations.map((evaluation) => {
       if (evaluation.kind !== 'evaluated' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
         return evaluation;
-      // Nothing deploys a replaced copy, and its hold says what git must change.
+      // A stack that has moved and was replaced by its successor is never deployed, so it gets no error. Its hold says
+      // what must change in git.
       if (this.#deps.store.holds(evaluation.name).some(({ replacedBy }) => replacedBy !== undefined)) return evaluation;
       const fault =
         findForbiddenChange(evaluation) ??
@@ -182,7 +186,7 @@ export class StackEvaluator {
       const evaluated = getEvaluatedStack(result);
       if (!evaluated) return false;
       const { index, applied, resolved } = evaluated;
-      // The diff itself needed them.
+      // The stack's diff has already needed an observation of all containers.
       if (!index.observed.onlyProjects) return true;
       // A new stack may already run under another name or runtime.
       if (applied === null) return true;
@@ -235,7 +239,8 @@ export class StackEvaluator {
     const others = await Promise.all(unselected.map((name) => this.evaluateStack(name, snapshot, index)));
     for (const evaluation of [...evaluations, ...others]) {
       if (evaluation.kind !== 'evaluated') continue;
-      // While another manager stands in, nothing tells whether a new stack continues the data of a Compose stack.
+      // If the node's engine is down and another Swarm manager answers for it, the Compose containers cannot be seen.
+      // Then nothing tells whether a new stack continues the data of a Compose stack.
       const unseen =
         isNew(evaluation.name) && index.observed.engineFault
           ? findObservationFault(index.observed, ...outgoing.undeclared)
@@ -322,7 +327,10 @@ export class StackEvaluator {
     return this.#compareAgain({ ...evaluated, resolved });
   }
 
-  /** Evaluates the stack again after the builds of `images` have taken their earlier digests, so that their pins apply again. */
+  /**
+   * Evaluates the stack again after the builds of `images` have been given their earlier input digests. The services
+   * that use those images stay pinned to the images that are deployed.
+   */
   async keepBuilds(evaluated: EvaluatedStack, images: readonly string[], signal: AbortSignal): Promise<EvaluatedStack> {
     const { stack, snapshot } = evaluated;
     const resolved = await this.#resolver.resolve(stack, snapshot, signal);
@@ -395,7 +403,7 @@ export class StackEvaluator {
       failedOneShots,
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       rolledBackFrom: null,
-      // A copy is itself the rehearsal.
+      // A sandboxed copy of a stack gets no backup or rehearsal before its update, because it is itself the rehearsal.
       safeguards: desired.sandbox ? undefined : findStackSafeguards(this.#deps.state, stack),
     };
     return { ...evaluated, storageUpdate: await reviewRunningStack(this.#deps, evaluated) };

@@ -1,4 +1,4 @@
-// Tells the judge of health what a deploy or a command is about to do on purpose.
+// Records what a deploy or a command is about to do on purpose, so that `judgeHealth` can tell it from an outage.
 import { isSafeRepair } from '../../core/diff/safe-repairs.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -39,7 +39,10 @@ export function expectChanges(deps: Dependencies, { name, applied, diff, resolve
   expectReplicas(deps, name, lowered);
 }
 
-/** A new version has settled, so earlier crashes say nothing about it. A heal may be just a turn of their loop. */
+/**
+ * Call this when a deploy or heal has settled. After a deploy, the recorded crashes are cleared, because they say
+ * nothing about the new version. After a heal they stay, because the heal may be just one turn of a crash loop.
+ */
 export function recordSettled(deps: Deps, stack: string, isHeal: boolean): void {
   updateHealthRecord(deps, stack, {
     unproven: undefined,

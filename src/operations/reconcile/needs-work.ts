@@ -15,7 +15,8 @@ export function needsWork(evaluated: EvaluatedStack): boolean {
 export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): boolean {
   if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
   if (hasImageUpdates(dropRecordedUpdates(evaluated.images, applied))) return false;
-  // The record decides whether the stack is pruned, because by then its declaration is gone.
+  // A change of `prune` must be recorded. The applied record decides whether a removed stack is pruned, because by then
+  // its declaration is gone.
   if (applied.prune !== evaluated.stack.prune) return false;
   if (applied.jobInputs !== undefined && applied.jobInputs !== digestJobInputs(evaluated)) return false;
   return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);

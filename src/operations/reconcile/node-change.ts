@@ -76,7 +76,10 @@ export async function recordLeftData(deps: Dependencies, applied: Applied): Prom
   if (data.length > 0) deps.state.stack.leftData.put(applied.stack, data.map(deps.redact));
 }
 
-/** After a first deploy, the stack's data is on its node, and what it left elsewhere no longer blocks a further copy. */
+/**
+ * Call this after a first deploy. It deletes the records of data that the stack left behind, on this node and on nodes
+ * where git no longer declares it, so that they do not block its deploy to a further node.
+ */
 export function clearLeftData({ state }: Dependencies, fleet: LoadedFleet, name: string): void {
   const { leftData } = state.stack;
   for (const other of leftData.entries().keys())

@@ -28,7 +28,9 @@ export async function withNodeTimeout<T>(node: string, work: Promise<T>): Promis
   }
 }
 
-/** Only a container shows the volumes that its image declares. */
+/**
+ * Lists the project's anonymous volumes from its containers, since only those show the volumes that an image declares.
+ */
 export const listAnonymousVolumes = (index: ObservedIndex, project: string): readonly string[] => [
   ...new Set(
     listProjectContainers(index, project).flatMap((container) =>

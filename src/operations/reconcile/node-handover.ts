@@ -19,7 +19,10 @@ export interface FleetAccess {
 /** The `resource` of a handover between nodes. */
 const NODE_HANDOVER = 'role';
 
-/** A successor counts as deployed once it has an applied record, which it gets after it has stayed healthy. */
+/**
+ * Pairs each removed stack with a successor on another node that is not deployed yet. A successor counts as deployed
+ * once it has an applied record, which it gets after it has stayed healthy.
+ */
 export async function findNodeHandovers(
   ctx: FleetAccess,
   snapshot: FleetSnapshot,

@@ -15,10 +15,10 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { findMissedData } from '../storage/predecessor.ts';
 
-/** The project folder of any Windlass installation, whose stacks are its own business. */
+/** Matches the project folder of any Windlass installation. The check ignores projects that run from such a folder. */
 const MANAGED_FOLDER = /\/stacks\/[^/]+\/tree(?:\/|$)/;
 
-/** Returns PROJECT_CONFLICT for the first deploy of such a stack. */
+/** Returns PROJECT_CONFLICT for the first deploy of a stack that already runs under another project name. */
 export async function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   const { name, applied, attempt, snapshot, index, resolved } = evaluated;
   const { project, swarm } = resolved.desired;
@@ -48,8 +48,9 @@ export async function checkOtherName(deps: Dependencies, evaluated: EvaluatedSta
 }
 
 /**
- * The folder decides if it is the stack's own, in the overlay or the source. Other managers keep their own clones, so a
- * stack that is meant to adopt a project also recognises its folder in any clone, or else the very same services.
+ * Whether `containers` belong to this stack under another project name. They do if they were started from the stack's
+ * folder in the overlay or the source. Other tools keep their own clones, so with `adopt` the same folder in any clone
+ * counts too, and so do the very same services if the folder's name tells nothing.
  */
 function isSameProject(
   { hostFiles, settings, source }: Dependencies,

@@ -103,7 +103,8 @@ export function isSameSwarmSpec(before: Desired, after: Desired, name: string): 
 
 /** Pre hooks other than backups may have changed data that the old version of a service must not see. */
 function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): boolean {
-  // Phases are owed without a change to the containers only after a pre hook, be it that of a replaced attempt.
+  // If the attempt owes a post or rollback phase although it has changed no container, then a pre hook has begun,
+  // either in this attempt or in one that it replaced.
   const hasBegun = !attempt.touched && listOwedPhases(attempt).length > 0;
   if (!hasBegun && attempt.completedPhases.length === 0 && attempt.lastFault?.code !== 'HOOK_FAILED') return false;
   if (!failed) return true;

@@ -51,7 +51,7 @@ function isFailing(deps: Dependencies, evaluated: EvaluatedStack): boolean {
 
 /**
  * Whether the deploy only repeats a failed one, without anyone having asked for that. Such a deploy cancels no backup,
- * or one that keeps failing would cancel them all, just when the stack needs one most.
+ * because a deploy that keeps failing would otherwise cancel every backup, just when the stack needs one most.
  */
 export const isAutomaticRetry = ({ state }: Dependencies, evaluated: EvaluatedStack): boolean =>
   Boolean(evaluated.attempt?.lastFault) &&

@@ -82,7 +82,10 @@ function findRemedy(
   };
 }
 
-/** Data from the overlay stays in the overlay, although the new stack does not mount a path that is missing there. */
+/**
+ * Returns the path to which the operator should move the data. Data from outside the project folder is directed to the
+ * overlay, although the new stack only mounts a path from there once it exists.
+ */
 function locateTarget({ settings, hostFiles }: Dependencies, source: string, stack: string, isOnHost: boolean): string {
   const path = pathWithin(getTreeDir(settings.stateDir, stack), source);
   return isOnHost && path !== null && hostFiles.overlay !== null ? join(hostFiles.overlay, path) : source;

@@ -8,7 +8,10 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { type LostData, listLostData } from './renamed-data.ts';
 
-/** Lists the stacks among `removed` that this one is a rename of. A stack that has containers is past that point. */
+/**
+ * Lists the stacks among `removed` that this one is a rename of. The list is empty if this stack is already deployed or
+ * has containers.
+ */
 export function listFormerNames(
   { applied, resolved: { desired }, index }: EvaluatedStack,
   removed: readonly Applied[],

@@ -27,7 +27,7 @@ export const createUnrestoredHold = (request: string, stack: string, sinceMs: nu
     sinceMs,
   );
 
-/** The same hold, for a stack whose data was lost with its host. */
+/** The hold that keeps a stack from starting with empty volumes after its data was lost with its host. */
 export const createLostHold = (
   stack: string,
   archive: { readonly id: string; readonly stack: string } | undefined,

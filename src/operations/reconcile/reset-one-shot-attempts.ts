@@ -21,7 +21,10 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   ]);
 }
 
-/** A stall is otherwise kept until the next attempt has ended, and `wait` would report it at once. */
+/**
+ * Clears the Stalled condition if it has one of `reasons`. It would otherwise stay until the next attempt has ended,
+ * and `windlass wait` would report it at once.
+ */
 export function endStall({ store, clock }: Dependencies, stack: string, reasons: readonly Reason[]): void {
   const conditions = store
     .conditions(stack)

@@ -1,5 +1,5 @@
-// Records on the engine that a stack was moved away, as an empty volume with labels. A controller that has lost its state
-// gets the hold back from it, and so does not start the old copy on outdated data.
+// Records on the engine that a stack was moved away. This "mark" is an empty volume with labels. A controller that has
+// lost its state gets the stack's hold back from the mark, and so does not start the old stack on outdated data.
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -12,7 +12,10 @@ import { isMovedHold } from './request-holds.ts';
 
 type Records = Pick<Dependencies, 'store' | 'state'>;
 
-/** During a move under another name, the hold has neither field, and the stack may yet start again. */
+/**
+ * Whether the hold says that the stack has moved away for good. While a move to another name is still running, the hold
+ * has neither `replacedBy` nor `whileDeclared`, and the stack may yet start again.
+ */
 const isRetiring = (hold: Hold): boolean =>
   isMovedHold(hold) && (hold.replacedBy !== undefined || hold.whileDeclared !== undefined);
 
@@ -29,8 +32,9 @@ export function listOutdatedMarks({ store, state }: Records): readonly string[] 
 const reported = new WeakMap<Records['state'], Set<string>>();
 
 /**
- * Makes the marks on the node of `deps` follow the holds, and makes no call if they do. The hold alone keeps the copy
- * down, so a failure is reported, stops nothing, and is retried by the next call.
+ * Adds and removes the marker volumes on the node of `deps` to match the holds of moved stacks, and makes no call if
+ * they match. The hold alone keeps a moved stack down, so a failure is reported, stops nothing, and is retried by the
+ * next call.
  */
 export async function updateRetiredMarks(deps: Dependencies, node: string, signal: AbortSignal): Promise<void> {
   for (const stack of listOutdatedMarks(deps).filter((stack) => getNodeName(stack) === node))
@@ -66,13 +70,16 @@ async function updateMark(deps: Dependencies, stack: string, signal: AbortSignal
   state.stack.retiredMarks.put(stack, { id, reason: hold.reason });
 }
 
-/** Restores the hold from a mark that the state does not know. One that it knows was lifted on purpose. */
+/**
+ * Restores a moved stack's hold from its marker volume, if the stored state does not know that marker. If it does, a
+ * missing hold was lifted on purpose.
+ */
 export function rediscoverRetirement({ store, state, clock }: Dependencies, stack: string, index: ObservedIndex): void {
   const project = getProjectName(stack);
   const mark = index.volumes.get(toRetiredVolumeName(project))?.retired;
   if (!mark || state.stack.retiredMarks.get(stack)?.id === mark.id) return;
   const { id, ...fields } = mark;
-  // The mark was made after the copy had stopped for good, so someone has started it deliberately since.
+  // The mark was made after the moved stack had stopped for good. If it runs now, someone has started it on purpose.
   const isRunning = listProjectContainers(index, project).some(({ state }) => RUNNING.has(state));
   if (!isRunning && !store.holds(stack).some(isRetiring))
     store.putHold(stack, {

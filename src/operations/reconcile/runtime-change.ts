@@ -1,5 +1,5 @@
 // Guards a stack whose `runtime` changes. Compose and Swarm give its volumes the same names but do not see each other's
-// containers, so the old copy must be gone first, and the new one must run where the data is.
+// containers, so the old runtime's containers must be gone first, and the new ones must run where the data is.
 
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
@@ -84,7 +84,8 @@ export async function checkRuntimeData(
   if (applied || attempt || snapshot.origin === 'archive') return null;
   const findOrphan = (volume: string) => deps.state.volume.orphaned.get(toVolumeKey(name, volume));
   const findNodes = (volume: string) => findOrphan(volume)?.swarmNodes;
-  // Another manager can deploy the stack, but cannot show the volumes that Compose left on this engine.
+  // While the node's engine is down, another Swarm manager can deploy the stack, but cannot show the volumes that
+  // Compose left on that engine.
   const { engineFault } = index.observed;
   if (engineFault && resolved.desired.volumes.some((volume) => findOrphan(volume.name) && !findNodes(volume.name)))
     return engineFault;

@@ -30,7 +30,10 @@ export function listSecretBlobs({ fleet, listing }: FleetSnapshot, name: string)
   return [...references].map(([, file]) => listing.entries.find(({ path }) => path === file)?.oid ?? '');
 }
 
-/** If this is equal at two commits, so is the stack's version. The reverse does not hold. */
+/**
+ * Hashes a stack's inputs in git. If the digest is equal at two commits, so is the stack's version. The reverse does
+ * not hold.
+ */
 export function digestInputs(snapshot: FleetSnapshot, name: string): string {
   const stack = snapshot.fleet.stacks.get(name);
   const hooks = stack ? computeHooksDigest(stack) : '';

@@ -33,7 +33,10 @@ export async function checkStrandedData(deps: Dependencies, evaluated: Evaluated
   }
 }
 
-/** A database keeps the password that it was created with, and its container may hold the last copy of it. */
+/**
+ * Refuses a first deploy that would generate new secrets for existing containers or volumes. A database keeps the
+ * password that it was created with, and its container may hold the last copy of it.
+ */
 function checkLostSecrets(
   { state }: Dependencies,
   { name, applied, attempt, resolved, index }: EvaluatedStack,

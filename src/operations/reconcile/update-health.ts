@@ -90,7 +90,7 @@ function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, recor
   };
 }
 
-/** Like `assessRunningStack`, for a caller that leaves the other conditions as they are. */
+/** Judges the stack's health with `assessRunningStack` and updates its Healthy condition, but no other condition. */
 export function updateHealth(
   deps: Dependencies,
   stack: string,

@@ -116,7 +116,10 @@ function readHealth(
   );
 }
 
-/** The operator may have asked for new attempts during the reconcile, and `wait` would take the old stall for their result. */
+/**
+ * Drops `gaveUpAfter` from a failure if the operator has asked for new attempts during the reconcile. Otherwise
+ * `windlass wait` would take the old stall for the result of those attempts.
+ */
 function withRenewedAttempts({ store }: Dependencies, stack: string, outcome: Outcome): Outcome {
   if (outcome.kind !== 'failed' || outcome.gaveUpAfter === undefined) return outcome;
   const { gaveUpAfter: _attempts, ...retried } = outcome;

@@ -1,4 +1,5 @@
-// Builds the synthetic commit that declares a revision of the live stack under the name of its copy.
+// A rehearsal updates a temporary copy of the live stack. This file builds the synthetic commit, which exists only in
+// Windlass's state, that declares a revision of the live stack under the name of that copy.
 
 import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';

@@ -20,7 +20,9 @@ export function describeAbsence({ stack, use, isDeclared }: Neighbour, failure: 
   return `stack ${stack} is not copied: ${isDeclared ? 'it shares no network with this one' : 'add it to `dependsOn`'}`;
 }
 
-/** Says what a copy that does not come up has lost, and what would help. */
+/**
+ * Explains a rehearsal's copy that does not start: says which access to the host it was denied, and what would help.
+ */
 export function explainIsolation(taken: readonly string[]): string {
   const more = taken.length > MAX_NAMED ? [`and ${taken.length - MAX_NAMED} more`] : [];
   const named = [...taken.slice(0, MAX_NAMED), ...more].join('; ');
@@ -48,7 +50,7 @@ export function listOmittedAccess({ stack, snapshot, resolved: { desired } }: Re
   ];
 }
 
-/** `update` is that of the live stack. */
+/** Lists what the rehearsal does not exercise. `update` is the evaluation of the live stack, not of its copy. */
 export function listGaps(update: EvaluatedStack, manifest: Manifest): readonly string[] {
   const { stack, snapshot, resolved, leftBehind = [] } = update;
   const listActions = (phase: (typeof REHEARSED_PHASES)[number]) =>

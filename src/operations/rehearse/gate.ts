@@ -47,7 +47,7 @@ export const createRehearseAction =
     const hasFailedDump = (name: string): boolean =>
       listDumpProblems(ctx.deps.state, name).some(({ kind }) => kind === 'failed');
     const needed = listNeededStacks(update, neighbours);
-    // The rehearsal reports why the archives cannot be read.
+    // An error in reading the archives is ignored here, because the rehearsal itself reports it.
     for (const name of needed)
       if (hasFailedDump(name) || (await lacksUsableArchive(ctx, name, isFresh, signal).catch(ignoreFault)))
         await renew(name);

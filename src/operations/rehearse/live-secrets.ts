@@ -11,7 +11,10 @@ export interface RehearsalVault {
   followLive(): void;
 }
 
-/** It never writes to the live vault. */
+/**
+ * Creates the vault for the rehearsal of `stack`, whose temporary copy is named `copy`. It never writes to the live
+ * vault.
+ */
 export function createRehearsalVault(
   { vault: live, clock, hide }: Dependencies,
   stack: string,
@@ -37,7 +40,7 @@ export function createRehearsalVault(
       find: read('find'),
       mark: read('mark'),
       async mint(key, scope, policy) {
-        // Hex digits are a part of every alphabet.
+        // The made-up value is hexadecimal, because every alphabet for generated secrets includes those digits.
         if (isFollowing && (await archived.find(key, [scope])) === null)
           await archived.put(key, scope, randomBytes(policy.length).toString('hex').slice(0, policy.length));
         return archived.mint(key, scope, policy);

@@ -39,7 +39,10 @@ export interface DataComparison {
   readonly live: 'none' | 'empty' | 'filled';
 }
 
-/** Data that is left out on purpose is not missing. `update` may mount more than the live stack does. */
+/**
+ * Compares the live stack's data with what its archive holds. Data that backups leave out on purpose does not count as
+ * missing. If `update` is given, the mounts that it adds are checked too.
+ */
 export async function compareData(
   parent: OperationContext,
   { stack, manifest }: Pick<Member, 'stack' | 'manifest'>,

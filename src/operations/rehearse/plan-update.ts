@@ -25,7 +25,7 @@ export interface RehearsalSubject {
    * data.
    */
   readonly isFresh?: (stack: string, manifest: Manifest) => boolean;
-  /** It is stored with the result. */
+  /** Identifies the versions and archives that a pull request's rehearsal is based on. It is stored with the result. */
   readonly basis?: string;
 }
 

@@ -12,7 +12,7 @@ import { digestDeployHooks, digestPhase } from '../hooks/hooks-digest.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Member } from '../restore/drill/copies.ts';
 
-/** Enough for the open pull requests of one stack. */
+/** How many results are kept for each stack. This is enough for the open pull requests that change one stack. */
 const MAX_RESULTS = 50;
 
 /** Newest first. */
@@ -25,7 +25,10 @@ export function storeRehearsal(deps: Dependencies, stored: StoredRehearsal): voi
   deps.state.stack.rehearsals.put(stack, [stored, ...others].slice(0, MAX_RESULTS));
 }
 
-/** The images that a deploy would run, as far as they are known. A build without a pin has yet to happen. */
+/**
+ * The images that a deploy would run, as far as they are known. A service that is built and has no pinned image gets no
+ * image ID, because its build has yet to happen.
+ */
 export const listExactImages = (desired: Desired, pins: ImagePins, index: ObservedIndex): ArchivedImages['images'] =>
   desired.services.map((service) => {
     const pin = pins[service.name];
@@ -34,7 +37,10 @@ export const listExactImages = (desired: Desired, pins: ImagePins, index: Observ
     return { service: service.name, reference: service.image, digest: pin?.digest ?? null, imageId };
   });
 
-/** It leaves out the commit, so that the result of a pull request still holds after its merge. */
+/**
+ * Hashes what a rehearsal's result depends on, so that the result can be reused. The key leaves out the commit, so that
+ * the result of a pull request still holds after its merge.
+ */
 export function computeRehearsalKey(update: EvaluatedStack, members: readonly Member[], index: ObservedIndex): string {
   const { resolved, images, applied, snapshot } = update;
   const bulk = members.flatMap(({ stack }) => {

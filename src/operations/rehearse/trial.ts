@@ -1,4 +1,5 @@
-// The steps of one rehearsal, and the verdict on how they ended.
+// Runs the steps of one rehearsal, and judges how they ended. "The copy" is the temporary, isolated stack that is
+// restored from an archive of the live stack and then updated.
 
 import { holdsData } from '../../core/archive/partial.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
@@ -53,7 +54,7 @@ const PREPARATIONS: Readonly<Record<string, string>> = {
   isolate: '',
 };
 
-/** These steps fail in the same way whatever the copy has or lacks. */
+/** These steps do not depend on the stack's data, so missing data is no excuse if they fail. */
 const STEPS_WITHOUT_DATA = ['plan', 'pull', 'build'];
 
 export class Trial {
@@ -84,7 +85,10 @@ export class Trial {
   #data: 'present' | 'absent' | 'never' = 'present';
   /** Why the version before the update does not come up in the copy. */
   #earlierFault: Fault | null = null;
-  /** The services that need the host and have nothing to do with the update. One may fail long after its start. */
+  /**
+   * The services that have lost access to the host in the sandbox, and have nothing to do with the update. If one
+   * fails, which may be long after its start, the update is not to blame.
+   */
   #bystanders: readonly string[] = [];
 
   constructor(
@@ -250,7 +254,7 @@ export class Trial {
     return { live: { ...deps, source }, isolated: createIsolatedContext(this.#ctx, { vault, source }), hostBlobs };
   }
 
-  /** The real update starts from the deployed version, which is newer than an archive that was taken before it. */
+  /** Updates the copy from the archived version to the deployed one, because the real update will start from there. */
   async #catchUp(contexts: CopyContexts, member: Member, planned: EvaluatedStack, purpose: CopyPurpose): Promise<void> {
     const { applied, index, health } = planned;
     const { signal, note } = this.#options;
@@ -296,7 +300,7 @@ export class Trial {
       .replaceAll(`upgrade ${this.#copy} `, `upgrade ${stack} `);
     const mayLackFiles = fault && !isCircumstance(fault.code) && !STEPS_WITHOUT_DATA.includes(this.#step);
     const hint = mayLackFiles ? mentionBulkData(this.#members.flatMap(({ bulk = [] }) => bulk)) : '';
-    // The summary of a failure names its step.
+    // The summary of a failure already names its step, so the step is dropped from the message.
     const message = redact((verdict.outcome === 'failed' ? named.replace(`${this.#step} failed: `, '') : named) + hint);
     const result: Rehearsal = {
       stack,

@@ -67,7 +67,10 @@ export async function planCopyUpdate(
   throw new InvalidStack(evaluation?.diagnostics ?? snapshot.fleet.diagnostics);
 }
 
-/** The copy knows its volumes by their keys, and the engine by their names. An update can change either alone. */
+/**
+ * Keeps the copy's restored volumes mounted across the update. They are recorded by Compose key, but the live data
+ * follows the volume's name on the engine, and an update can change the key or the name alone.
+ */
 export function followVolumes(
   { deps: { state } }: OperationContext,
   copy: string,
@@ -85,7 +88,7 @@ export function followVolumes(
   putGeneration(state, copy, { ...generation, volumes });
 }
 
-/** A failure of the deploy is returned. */
+/** Deploys the update onto the rehearsal's copy. If the deploy fails, the failure is returned and not thrown. */
 export async function updateCopy(
   ctx: OperationContext,
   evaluated: EvaluatedStack,

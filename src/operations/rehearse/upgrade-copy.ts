@@ -9,7 +9,10 @@ import { planReplacement } from '../restore/upgrade/plan-replacement.ts';
 import { selectChange } from '../restore/upgrade/plan-upgrade.ts';
 import { replaceFiles, startNewServer, type UpgradeJournal } from '../restore/upgrade/replace-files.ts';
 
-/** The cleanup of the rehearsal `run` removes the record and the data, also after a failure. */
+/**
+ * The upgrade leaves a restore record and data behind. The cleanup of the rehearsal with the ID `run` removes both,
+ * also after a failure.
+ */
 export const upgradeCopy =
   (
     ctx: OperationContext,

@@ -11,13 +11,13 @@ export interface Authorisation {
   readonly evaluated: EvaluatedRequest;
 }
 
-/** Compare the results from before and after the planning. */
+/** Identifies the deployed versions of the stacks. The caller compares the values from before and after planning. */
 export const fingerprintDeployed = ({ deps }: OperationContext, stacks: readonly string[]): string =>
   JSON.stringify(stacks.map((stack) => deps.store.applied(stack)?.desired.digest ?? null));
 
 /**
- * Evaluates the request again, even at the same tip, because a tag needs no new commit. Returns null if it is no longer
- * ready, or if the tip changes the request or one of its stacks.
+ * Evaluates the request again, even if the branch tip is the same, because a signed tag can arrive without a new
+ * commit. Returns null if it is no longer ready, or if the tip changes the request or one of its stacks.
  */
 export async function authoriseAtTip(
   ctx: OperationContext,

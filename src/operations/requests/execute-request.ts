@@ -268,7 +268,8 @@ export async function resumeClaimedRequests(
   const { state, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
-  // A crash can leave a plan that was never claimed, and a command that has no ledger would take it for running.
+  // Delete the stored plans that a crash has left without a claim. A command that cannot read the ledger would take
+  // their requests for running.
   for (const id of state.request.intents.ids()) {
     const snapshot = trust.ledger.snapshot(id);
     if (snapshot && !isClaimed(snapshot)) state.request.intents.delete(id);

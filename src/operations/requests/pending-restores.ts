@@ -20,7 +20,7 @@ export async function findPendingRestores(deps: Dependencies, tip: string): Prom
     for (const { id, evaluation } of requests)
       if (evaluation.request !== null && isAuthorised(evaluation))
         for (const stack of listRequestTargets(evaluation.request)) stacks.set(stack, id);
-    // Running and interrupted requests have consumed their statements, so they no longer evaluate as ready.
+    // Running and interrupted requests have used up their signatures, so they no longer evaluate as ready.
     for (const { id } of ledger.snapshots().filter(isClaimed)) {
       const work = deps.state.request.intents.get(id);
       if (work !== null) for (const stack of listRestoreTargets(work)) stacks.set(stack, id);
@@ -37,8 +37,8 @@ export async function findPendingRestores(deps: Dependencies, tip: string): Prom
 }
 
 /**
- * Includes a request that is only blocked by a duplicate file: anyone can push a copy, and removing it unblocks the
- * request.
+ * Whether the request has the signatures that it needs to run. One that is only blocked by a duplicate of its file
+ * counts too, because anyone can push a duplicate, and removing it unblocks the request.
  */
 const isAuthorised = ({ state, reason, requester, missing }: RequestEvaluation): boolean =>
   state === 'ready' || state === 'scheduled' || (reason === 'request-copied' && requester !== null && missing === 0);

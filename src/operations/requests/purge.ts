@@ -55,7 +55,7 @@ export async function resolvePurgeVolumes(
   const orphaned = new Set(
     listOrphanedVolumes(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])),
   );
-  // A pruned stack has no record of its runtime, so its volumes tell.
+  // A pruned stack has no record of its runtime, so its volumes show whether it ran on Compose or Swarm.
   const isCompose = deps.store.applied(stack)
     ? !isSwarmStack(ctx, stack)
     : observed.volumes.some(({ project }) => project === getProjectName(stack)) &&
@@ -85,7 +85,8 @@ export async function resolvePurgeVolumes(
       (request.volumes === 'all' ||
         request.volumes.some((name) => [name, `${getProjectName(stack)}_${name}`].includes(orphan.volume))),
   );
-  // Otherwise the purge would succeed after removing only an empty copy, or only the other volumes.
+  // Wait if a volume is on a Swarm node that could not be searched. Otherwise the purge would succeed after removing
+  // only an empty volume of the same name, or only the other volumes.
   if (unseen)
     return {
       kind: 'wait',
@@ -162,7 +163,10 @@ export async function planPurge(ctx: OperationContext, request: Purge, signal: A
   return { kind: 'plan', plan: { stack, volumes } };
 }
 
-/** Matches volumes by Docker name or by Compose key. A key matches every generation that restores have created. */
+/**
+ * Matches volumes by Docker name or by Compose key. A key also matches the volumes that restores have created for it
+ * under other names.
+ */
 const matchVolumes = (requestedName: string, stackVolumes: readonly ObservedVolume[]): readonly ObservedVolume[] =>
   stackVolumes.filter((volume) => volume.name === requestedName || volume.key === requestedName);
 

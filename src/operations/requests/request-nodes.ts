@@ -21,15 +21,19 @@ async function findRemoteOutage(ctx: OperationContext, stacks: readonly string[]
   return new Fault('ENGINE_UNREACHABLE', `node ${unknown} is not in windlass.yaml, whose nodes are ${known}`);
 }
 
-/** For a request that is not claimed. An archive stands in for its stack, except in a move, which must stop it. */
+/**
+ * Finds an outage of a node that an unclaimed request needs. If the request names an archive, the source stack's node
+ * is not needed, except by a move, which must stop that stack.
+ */
 export function findRequestOutage(ctx: OperationContext, request: Request): Promise<Fault | null> {
   const needsSource = isInPlaceRequest(request) || request.kind === 'Move' || request.archive === undefined;
   return findRemoteOutage(ctx, [...(needsSource ? listRequestSources(request) : []), ...listRequestTargets(request)]);
 }
 
 /**
- * For a claimed request, whose next step may need only one of its nodes. It does not wait for a node that the operator
- * has removed from the settings, unless the target of a move may be running there.
+ * Finds an outage of a node that a claimed request needs for its next step, which may be only one of its nodes. The
+ * request does not wait for a node that the operator has removed from the settings, unless the target of a move may be
+ * running there.
  */
 export function findOperationOutage(ctx: OperationContext, id: string, work: RequestOperation): Promise<Fault | null> {
   const record = ctx.deps.state.request.clones.get(id);

@@ -78,7 +78,10 @@ export async function planRequestOperation(
   }
 }
 
-/** The older archives of a moved stack name its old copy, so a request can easily start that one by mistake. */
+/**
+ * Explains why the request must wait if it would bring back a moved stack beside its successor, or returns null. The
+ * older archives of a moved stack still have its old name and node, so this is an easy mistake.
+ */
 function describeSecondWriter({ deps }: OperationContext, request: Request): string | null {
   const revived =
     request.kind === 'Recover'

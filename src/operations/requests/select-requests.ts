@@ -4,7 +4,7 @@ import type { Ledger } from '../../ports/ledger.ts';
 import type { TrustSnapshot } from '../trust/trust-snapshot.ts';
 import type { SummaryInput } from './summarise-request.ts';
 
-/** Each summary reads an archive and can measure volumes. */
+/** The limit on how many requests are summarised, because each summary reads an archive and can measure volumes. */
 export const MAX_REQUESTS = 200;
 /** Anyone who can push can add unsigned requests, which must not crowd out the others. */
 const MAX_UNSIGNED_REQUESTS = 20;

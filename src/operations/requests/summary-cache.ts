@@ -21,7 +21,7 @@ export function createSummaryCache(ttlMs: number): Summarise {
     for (const [key, { atMs }] of summaries) if (clock.nowMs() - atMs > ttlMs) summaries.delete(key);
     const { subject, state, reason, detail, requester, approvals, mayStillSign } = input.evaluation ?? {};
     const signed = [requester, ...(approvals ?? [])].map((signature) => signature?.principal);
-    // Before the merge, the end of a `minDelay` moves with the clock.
+    // Before the merge, the end of a `minDelay` moves with the clock, so the detail that names it stays out of the key.
     const cause = reason === 'delay-running' && !isMerged ? '' : detail;
     const stored = trust?.ledger?.snapshot(input.id);
     const key = JSON.stringify([input.id, subject, state, reason, cause, signed, mayStillSign, stored]);

@@ -1,4 +1,5 @@
-// The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
+// Caches the last result of resolving each stack, in memory and in the state store, so that unchanged input costs no
+// call of Compose.
 
 import { createHash } from 'node:crypto';
 import { sharePending } from '../../core/async/concurrency.ts';
@@ -42,7 +43,7 @@ export class ResolveCache {
   readonly #results = new Map<string, ResolveResult>();
   readonly #replaced = new Map<string, ResolveResult>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model; size: number }>();
-  // All stacks of a plan ask at once.
+  // All stacks of a plan check the overlay at the same time, so they share one check.
   readonly #requireOverlay = sharePending(() => requireOverlay(this.#deps));
   #modelBytes = 0;
   #salt: string | null = null;
@@ -89,12 +90,16 @@ export class ResolveCache {
     return createHash('sha256').update(JSON.stringify(input)).digest('hex');
   }
 
-  /** Null if the input, a host file or the value of a secret changed. */
+  /**
+   * Returns the cached result, or null if there is none or if the input, a host file or the value of a secret has
+   * changed.
+   */
   async get(request: ResolveRequest, inputDigest: string): Promise<ResolveResult | null> {
     const { name } = request.stack;
     const remembered = this.#results.get(name);
     if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
-    // A closed request cannot tell whether the secrets have changed, so it must not store an earlier result again.
+    // A `closed` request reads no secrets and cannot tell whether they have changed, so it must not store an earlier
+    // result again.
     const replaced = request.secretUse === 'closed' ? undefined : this.#replaced.get(name);
     if (replaced?.inputDigest === inputDigest && (await this.#isCurrent(replaced, request))) {
       this.#putResult(replaced);
@@ -113,7 +118,8 @@ export class ResolveCache {
       await stageInputs(resolution, renderDeclaration(request.stack, request.snapshot));
       if (resolution.diagnostics.length > 0) return null;
     }
-    // Likewise for the references: a fingerprint does not read the value, which the containers may print at any time.
+    // Register the values of the secret references for redaction too. Checking their fingerprints has not read them,
+    // and the containers may print them at any time.
     if (request.secretUse !== 'closed') await hideSecrets(this.#deps, request.snapshot.listing, stored.secrets);
     this.#remember(stored);
     return stored;

@@ -14,7 +14,9 @@ import { describeUntraced } from './inputs/input-files.ts';
 import type { Scratch } from './inputs/scratch.ts';
 import { isOnOwnNode, type Resolution } from './resolution.ts';
 
-/** `project` has been rewritten, so paths that the overlay provides are no longer below the tree. */
+/**
+ * `project` has been rewritten, so the paths that the overlay provides already point there, and not below `treeDir`.
+ */
 export async function checkUsedPaths(
   resolution: Resolution,
   context: ProjectContext,
@@ -34,7 +36,10 @@ export async function checkUsedPaths(
   }
 }
 
-/** In the project folder, such a path would lead into the state directory. The overlay stage does the same for mounts. */
+/**
+ * Refuses a build context or Dockerfile whose relative path leaves the repository. From the project folder, it would
+ * lead into the state directory. The overlay stage does the same for mounts.
+ */
 export function refuseEscapingBuilds(resolution: Resolution, output: string, scratch: Scratch): void {
   for (const { kind, path, user } of listUsedPaths(parseProject(output)))
     if (
@@ -93,7 +98,10 @@ async function checkRepositoryPath(
     });
 }
 
-/** Only a warning: the engine mounts the file, and may see files that this process does not. */
+/**
+ * Warns if the host file of a config or secret is missing. This is no error, because the engine mounts the file, and
+ * may see files that this process does not.
+ */
 async function checkHostFile(resolution: Resolution, { path, user }: UsedPath): Promise<void> {
   if (!isOnOwnNode(resolution.deps, resolution.stack.name)) return;
   const isMissing = await resolution.statHost(path).then(

@@ -1,4 +1,4 @@
-// Turns Compose's errors about the scratch copy into diagnostics that point into the repository.
+// Turns Compose's errors about the temporary copy of a stack's files into diagnostics that point into the repository.
 
 import type { Fault } from '../../core/fault.ts';
 import { locateComposeError, suggestComposeKey } from '../../core/spec/validate/compose-errors.ts';

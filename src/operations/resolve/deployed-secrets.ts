@@ -25,9 +25,10 @@ export async function hideDeployedSecrets(
   const isKept = await hideKeptSecrets(ctx.deps, name);
   const desired = findInInventory(ctx.deps, name)?.desired;
   if (!desired) return null;
-  // Resolving the deployed revision replaces this record.
+  // Read the last resolved state first, because resolving the deployed revision below replaces that record.
   const attempted = ctx.deps.store.resolved(name) ?? desired;
-  // Without kept values, only unchanged sources tell what the containers have.
+  // If the secret values of the last deploy were not stored, the current values match those in the containers only if
+  // no secret or host file has changed since.
   const mustBeUnchanged = !isKept && options.includesLiterals === true && ctx.deps.store.applied(name) !== null;
   const failure = await hideRevision(ctx, name, desired, desired.revision, { ...options, mustBeUnchanged });
   // A failed deploy leaves containers of its own revision, and Swarm keeps the logs of its tasks.

@@ -11,7 +11,10 @@ import { getStandInDir, planStandIns } from './host-stand-ins.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
 
-/** `model` has the paths of the scratch copy. Throws InvalidStack if the project cannot be isolated. */
+/**
+ * Returns the sandboxed model. The paths in `model` point into `scratch`, the temporary folder in which Compose has
+ * resolved it. Throws InvalidStack if the project cannot be isolated.
+ */
 export async function encloseModel(
   resolution: Resolution,
   model: string,

@@ -27,9 +27,15 @@ export interface EvaluatedStack {
   readonly health: Health;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
-  /** The one-shots whose failure a rollback has got past. */
+  /**
+   * The one-shots that have failed, but whose failure does not block the stack, because a rollback went on without
+   * them.
+   */
   readonly failedOneShots?: readonly string[];
-  /** The one-shots that may fail in a restore, because a rollback had got past them when the archive was made. */
+  /**
+   * The one-shots that may fail in a restore, because a rollback had gone on despite their failure when the archive was
+   * made.
+   */
   readonly excusableOneShots?: readonly string[] | undefined;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
@@ -41,7 +47,10 @@ export interface EvaluatedStack {
   readonly copied?: readonly Location[];
   /** Set if the record of the stack's storage is out of date. */
   readonly storageUpdate?: StorageUpdate | undefined;
-  /** The data that the deploy may leave whatever the stack's setting says: any for `--without-data`. */
+  /**
+   * Which data the deploy may leave behind regardless of the stack's setting: `any` with `--without-data`, and in a
+   * rollback `on-disk`, which is data that is not deleted.
+   */
   readonly allowedLoss?: 'on-disk' | 'any' | undefined;
   /** The operator lets a takeover replace a built image with one that differs. */
   readonly acceptsLoss?: boolean;

@@ -85,7 +85,9 @@ async function isReadable(host: HostPaths, path: string): Promise<boolean> {
   return false;
 }
 
-/** Lists the copies that do not exist yet, each with its source. */
+/**
+ * Lists the copies of host files that the sandboxed stack still lacks, each as a pair of its path and the original's.
+ */
 export async function listMissingStandIns({ files }: Dependencies, { sandbox }: Desired) {
   const all = Object.entries(sandbox?.copiedFiles ?? {});
   const existing = await Promise.all(all.map(([copy]) => files.exists(copy)));

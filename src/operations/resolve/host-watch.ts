@@ -18,7 +18,10 @@ export class HostWatch {
     this.#hostFiles = hostFiles;
   }
 
-  /** Known paths keep their fingerprint: a resolve that deploys nothing, such as a backup's, must not consume a change. */
+  /**
+   * Starts watching the paths for the stack. A path that is already watched keeps its fingerprint, so that a resolve
+   * which deploys nothing, such as a backup's, does not hide a change from `takeChanged`.
+   */
   add(stack: string, fingerprints: Iterable<readonly [string, string | null]>): void {
     const watched = this.#stacks.get(stack) ?? new Map<string, string | null>();
     for (const [path, fingerprint] of fingerprints) if (!watched.has(path)) watched.set(path, fingerprint);

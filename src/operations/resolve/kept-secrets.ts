@@ -26,7 +26,10 @@ function getHiddenVersions(envelope: Envelope): Set<string> {
   return ids;
 }
 
-/** An unusable key must not stop a deploy that needs it for nothing else. The stack's logs are withheld instead. */
+/**
+ * Returns null if `work` throws a Fault. An unusable encryption key must not stop a deploy that needs it only to keep
+ * secrets for redaction. The stack's logs are withheld instead.
+ */
 export async function ignoreFault<Result>(work: () => Promise<Result>): Promise<Result | null> {
   try {
     return await work();
@@ -36,7 +39,7 @@ export async function ignoreFault<Result>(work: () => Promise<Result>): Promise<
   }
 }
 
-/** Call it before a container gets the values. Returns whether they are kept. */
+/** Stores the secret values encrypted, and returns whether that worked. Call this before a container gets them. */
 export async function keepSecrets(
   { state, envelope }: KeepingPorts,
   stack: string,
@@ -74,7 +77,10 @@ export async function hideKeptSecrets({ state, envelope, hide }: KeepingPorts, s
   return coversDeployed && versions.every(({ id }) => hidden.has(id));
 }
 
-/** Call it at the end of a successful deploy, before that is recorded. It deletes the versions whose holders are all gone. */
+/**
+ * Deletes each kept set of secret values once all containers or Swarm services that may have it (its `holders`) are
+ * gone. Call this at the end of a successful deploy, before the deploy is recorded.
+ */
 export async function pruneKeptSecrets(
   { state, store, envelope }: Dependencies,
   { name, resolved, index }: EvaluatedStack,

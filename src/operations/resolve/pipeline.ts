@@ -50,7 +50,7 @@ export async function runPipeline(
     project: getProjectName(stack.name),
     treeDir,
     projectDir: getProjectDir(deps.settings.stateDir, stack),
-    // Includes the copies in folders that a restore created.
+    // Also lists the tracked files under the paths of the folders that a restore created.
     files: addGenerationCopies(stack.files, variant.generation ?? null),
     extensions: declaration.extensions,
     owners: declaration.owners,
@@ -158,16 +158,20 @@ async function openSecretRefs(
   secrets: readonly SecretRef[],
   salt: string,
 ): Promise<OpenedSecrets & { readonly marks: SecretFingerprints }> {
-  // Without marks, the cache never gives this result to a caller that needs the values.
+  // `marks` are the fingerprints of the secret values. Without them, the cache never gives this result to a caller that
+  // needs the values.
   if (secretUse === 'closed') return { values: new Map(), unminted: secrets, marks: {} };
-  // Marking comes first, so that the next resolve notices a value that changes in between.
+  // Take the fingerprints before reading the values, so that the next resolve notices a value that changes in between.
   const marks = await fingerprintSecrets(deps, listing, secrets, salt);
   const opened = await openSecrets(deps, listing, secrets, { mint: secretUse === 'mint' });
   const didMint = secretUse === 'mint' && Object.values(marks).includes(null);
   return { ...opened, marks: didMint ? await fingerprintSecrets(deps, listing, secrets, salt) : marks };
 }
 
-/** Secrets that Windlass mints count by their reference, all others by the mark of their value. */
+/**
+ * Computes a digest of the desired state that stays the same when missing secrets are generated. Secrets that Windlass
+ * generates count by their reference, and all others by the fingerprint of their value.
+ */
 function digestPlan(
   context: ProjectContext,
   closed: string,

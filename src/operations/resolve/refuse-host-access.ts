@@ -21,7 +21,10 @@ const refuse = (summary: string): Finding => ({ code: 'HOST_ACCESS_REFUSED', sum
 const suggestGrant = (stack: string, needs: Grant): string =>
   `remove it, or add "${formatGrant(needs)}" to \`hostAccess.grants.${stack}.${needs.kind}\` in the controller's windlass.yaml`;
 
-/** The copy of a drill or rehearsal has a name that no setting lists, and its sandbox has removed all access. */
+/**
+ * Returns the policy that confines the stack, or null. The copy in a drill or rehearsal is exempt, because no setting
+ * lists its name, and its sandbox has already removed all access to the host.
+ */
 function findPolicy({ deps, stack, variant }: Resolution): HostAccessPolicy | null {
   const { hostAccess } = deps.settings;
   return !variant.enclosed && isConfined(hostAccess, findBootTarget(deps, stack.name, variant)) ? hostAccess : null;

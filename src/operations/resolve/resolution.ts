@@ -72,7 +72,10 @@ export class Resolution implements ResolveRequest {
   contextFields: Partial<ProjectContext> = {};
   /** Fields that stages add to the result. They are stored, so they must hold no secret. */
   desiredFields: Partial<Desired> = {};
-  /** Null for a small stack, in which any file may be encrypted. */
+  /**
+   * The list of a large stack's encrypted or unusable files. Null for a small stack, which is not scanned, so that any
+   * of its files may be encrypted.
+   */
   scan: FileScan | null = null;
   readonly #diagnostics = new Map<string, Diagnostic>();
 
@@ -122,7 +125,10 @@ export class Resolution implements ResolveRequest {
     this.#report('error', finding);
   }
 
-  /** For something that the controller's host may supply, so a check without that host only warns. */
+  /**
+   * Reports a missing input that the controller's host may supply. It is an error, but only a warning in a check that
+   * runs without that host, as in CI.
+   */
   blockUnlessSupplied(finding: Finding): void {
     this.#report(this.deps.settings.lacksHost ? 'warning' : 'error', finding);
   }

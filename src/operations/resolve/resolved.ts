@@ -7,7 +7,10 @@ import type { HostFile } from '../../state/records/resolve.ts';
 
 export interface Resolved {
   readonly desired: Desired;
-  /** Secrets that no deploy has minted yet. While there are any, `desired` holds their references and there is no model. */
+  /**
+   * Secrets that no deploy has generated ("minted") yet. While there are any, `desired` holds their references and
+   * there is no model.
+   */
   readonly unminted: readonly SecretRef[];
   /** The digest of `desired` without the values that Windlass mints, so that minting does not make a plan stale. */
   readonly planDigest: string;
@@ -19,8 +22,8 @@ export interface Resolved {
   /** Stores the secret values for later redaction, before containers get them. Returns whether that worked. */
   keepSecrets(signal?: AbortSignal): Promise<boolean>;
   /**
-   * For the engine, so it keeps the secrets. Resolves again when the text is no longer in memory. Throws
-   * VAULT_SECRET_MISSING while a secret is unminted.
+   * Returns the model to pass to the engine, and so also calls `keepSecrets`. Resolves again when the text is no longer
+   * in memory. Throws VAULT_SECRET_MISSING while a secret is unminted.
    */
   model(signal?: AbortSignal): Promise<Model>;
   /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */

@@ -22,7 +22,10 @@ import { runPipeline } from './pipeline.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import type { Resolved } from './resolved.ts';
 
-/** A resolve also waits for files, so two cores need more than two. Each run of Compose takes about 60 MiB. */
+/**
+ * How many stacks are resolved at once. A resolve also waits for files, so it takes more than two to keep two cores
+ * busy. Each run of Compose takes about 60 MiB.
+ */
 const MAX_PARALLEL_RESOLVES = 4;
 
 export interface ResolveOptions {
@@ -45,7 +48,7 @@ export class Resolver {
   readonly #slots = new Semaphore(MAX_PARALLEL_RESOLVES);
   readonly #projects = new WeakMap<Model, ComposeProject>();
   #composeVersion = '';
-  // All stacks of a plan start to resolve at once, and each would ask the same.
+  // All stacks of a plan start to resolve at once, so they share one query of the engine and one of Compose's version.
   readonly #checkEngine = sharePending(() => this.#deps.engine.info());
   readonly #readComposeVersion = sharePending(() => this.#deps.engine.composeVersion());
 
@@ -90,7 +93,7 @@ export class Resolver {
     const cached = await this.#cache.get(request, this.#cache.digestInput(request, this.#composeVersion));
     const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
     this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
-    // The cache keeps a model under the result that came with it.
+    // The cache finds a model only by the result that came with it, so `latest` follows each new resolve.
     let latest = result;
     const loadModel = async (signal?: AbortSignal): Promise<Model> => {
       const model = this.#cache.getModel(latest);

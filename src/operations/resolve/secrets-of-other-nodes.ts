@@ -25,7 +25,10 @@ export async function checkSecretsOfOtherNodes(resolution: Resolution, secrets: 
   }
 }
 
-/** The same name on other nodes, unless git or a request keeps a stack there. */
+/**
+ * Lists the IDs that the stack may have had before: its name on other nodes, unless git or a request keeps a stack
+ * there.
+ */
 function listFormerIds({ deps, snapshot: { fleet } }: Resolution, id: string): string[] {
   const name = getProjectName(id);
   const deployed = listDeployedStacks(deps).filter((stack) => getProjectName(stack.name) === name);
@@ -72,7 +75,10 @@ async function checkFormerScope(
     );
 }
 
-/** A copy that was added later would otherwise use the group's or the fleet's value unnoticed. */
+/**
+ * Warns if the same stack on another node has its own value of a secret, and this one has none. On a node that was
+ * added later, the stack would otherwise use the group's or the fleet's value unnoticed.
+ */
 async function warnAboutOtherCopies(
   resolution: Resolution,
   vault: Vault,

@@ -56,7 +56,7 @@ export async function hideSecrets(
 ): Promise<Fault | null> {
   let failure: Fault | null = null;
   for (const secret of secrets) {
-    // Each attempt may take a whole timeout.
+    // Once the vault is unreachable, skip its other secrets, because each attempt may take a whole timeout.
     if (secret.scheme === 'vault' && failure?.code === 'VAULT_UNREACHABLE') continue;
     try {
       await openSecrets(deps, listing, [secret], { mint: false });

@@ -8,7 +8,9 @@ import { checkLiteralText, parseRef, toStoreRef } from '../../core/spec/ref.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Resolution } from './resolution.ts';
 
-/** These are reported even if windlass.yaml has no command for them. */
+/**
+ * An unresolved reference with one of these schemes is reported even if windlass.yaml has no command for the scheme.
+ */
 const COMMON_SCHEMES = ['op', 'infisical', 'bw', 'bws', 'bitwarden', 'pass'];
 
 /** Replaces each reference among an env file's `values` with a token. Returns null if the file has none. */
@@ -92,7 +94,9 @@ export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, v
   search({ services, configs, secrets, variables }, []);
 }
 
-/** Plans and deploys show these, although they leave the other warnings of a resolve to `validate`. */
+/**
+ * Selects the warnings about secrets. Plans and deploys show them, but leave a resolve's other warnings to `validate`.
+ */
 export function listSecretWarnings({ diagnostics }: Resolution): Pick<Desired, 'secretWarnings'> {
   const secretWarnings = diagnostics
     .filter(({ code }) => ['SECRET_NOT_OPENED', 'SECRET_STORE_FAILED', 'REF_NOT_RESOLVED'].includes(code))

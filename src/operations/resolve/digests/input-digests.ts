@@ -23,7 +23,10 @@ interface Variables {
   readonly lookup: Lookup;
 }
 
-/** The digests of one revision before any alias applies, and for each what earlier releases computed instead. */
+/**
+ * The digests of one revision before any alias applies. An alias replaces a digest with the one that an earlier release
+ * of Windlass computed for the same input. `changes` lists the inputs for which the two differ.
+ */
 interface Digested {
   readonly inputs: InputDigests;
   readonly changes: readonly DigestAlias[];
@@ -70,14 +73,15 @@ async function digestRevision(
   const links = new Map<string, { path: string; digest: string }>();
   const services = new Map<string, { digest: string }>();
   for (const [name, service] of Object.entries(model.services)) {
-    // What a container takes over once, when it is created.
+    // The inputs that a container reads only when it is created, so that a change must recreate it.
     const fixed: string[] = [];
     const isRecreated = (context.extensions[name]?.onFileChange?.kind ?? 'recreate') === 'recreate';
     for (const source of listFileMounts(model, name)) {
       const path = await files.locate(source);
       if (path === source) continue;
       links.set(source, { path, digest: digestParts(path, digestContent(context, path) ?? '') });
-      // A signal does not mount the link's new target.
+      // If a file change does not recreate the container, a link with a new target still must: a signal does not mount
+      // it.
       if (!isRecreated) fixed.push(path);
     }
     for (const option of service.security_opt ?? []) {
@@ -105,8 +109,9 @@ async function digestRevision(
 }
 
 /**
- * On the first resolve after an upgrade, lets the inputs that the earlier release last saw keep its digests. They are
- * read from that release's commits, so that a commit which arrives with the upgrade is still a change.
+ * On the first resolve after an upgrade of Windlass, stores aliases so that unchanged inputs keep the digests that the
+ * earlier release computed. The inputs are read from the commits that release last saw, so that a commit which arrives
+ * with the upgrade is still a change.
  */
 async function keepFormerDigests(
   { deps, stack, variant, snapshot }: Resolution,
@@ -131,7 +136,10 @@ async function keepFormerDigests(
   state.stack.digestAliases.put(stack.name, [...aliases.values()]);
 }
 
-/** Secrets that Windlass mints count by their reference, so that the digest is known before they exist. */
+/**
+ * Digests the secrets that a build uses. Those that Windlass generates count by their reference and not by their value,
+ * so that the digest is known before they exist.
+ */
 async function digestBuildSecrets(
   resolution: Resolution,
   { salt, inputDigest }: ProjectContext,

@@ -7,7 +7,10 @@ import { dirname } from '../../../core/spec/repository-path.ts';
 import { pathWithin } from '../../stack-paths.ts';
 import type { TrackedFiles } from '../inputs/tracked-files.ts';
 
-/** Matching takes up to this many steps: the size of the ignore file times that of all paths. Beyond it, every file counts. */
+/**
+ * Limits the work of applying a .dockerignore file, which is estimated as its size times the length of all paths. Above
+ * the limit, no file is treated as ignored.
+ */
 const MAX_IGNORE_STEPS = 500_000_000;
 
 export class RevisionFiles {
@@ -45,7 +48,10 @@ export class RevisionFiles {
     return own ?? (await this.readText(`${context}/.dockerignore`)) ?? '';
   }
 
-  /** Digests what the builder receives of a context. `includes` tests a real path. */
+  /**
+   * Digests what the builder receives of a context. `includes` tells whether the builder receives a file, given its
+   * path with links resolved.
+   */
   async digestContext(
     written: string,
     dockerfile?: string,

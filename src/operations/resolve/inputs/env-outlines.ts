@@ -1,4 +1,5 @@
-// Stores the outline of each private env file that a resolve reads, because the preview of a pull request may not.
+// Stores the outline of each private env file that a resolve reads: the names of its variables and the shapes of their
+// values. The preview of a pull request may not read such a file, and uses the outline instead.
 import { outlineEnvFile } from '../../../core/preview/env-outline.ts';
 import type { Lookup } from '../../../core/render/interpolation.ts';
 import type { Dependencies } from '../../dependencies.ts';

@@ -9,8 +9,9 @@ import type { Resolution } from '../resolution.ts';
 const MAX_STORED_PATHS = 1_000;
 
 /**
- * Completes `tracked.unusable`. The model is not stored, so each command that needs it resolves the stack again. The
- * scan is therefore stored, and reused while the files and the version of Windlass are the same.
+ * Reads the stack's files to find the unusable ones, which go into `tracked.unusable`, and the encrypted ones. The
+ * Compose model is not stored, so each command that needs it resolves the stack again. The scan is therefore stored,
+ * and reused while the files and the version of Windlass are the same.
  */
 export async function scanFiles(resolution: Resolution): Promise<void> {
   const { deps, stack, tracked, signal } = resolution;

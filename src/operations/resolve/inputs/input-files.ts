@@ -1,4 +1,5 @@
-// Finds a file that Compose will read, in git or on the host, and stages it for the scratch copy.
+// Finds a file that Compose will read, in git or on the host, and stages it for the scratch copy, which is the
+// temporary folder in which Compose resolves the stack.
 
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
@@ -106,7 +107,7 @@ async function readHostFile(
   file: HostFile,
   { place, isOptional, copyTo }: FileReference,
 ): Promise<InputFile | null> {
-  // A common default for an env file that is selected by a variable.
+  // /dev/null counts as no file. It is a common default for an env file that is selected by a variable.
   if (file.path === '/dev/null' && file.repositoryPath === null && copyTo === undefined) return null;
   try {
     const stat = await resolution.statHost(file.path, { isControllers: true });
@@ -132,7 +133,7 @@ async function readHostFile(
   }
 }
 
-/** Also decrypts the file, and hides its values unless they are readable in git. */
+/** Reads an env file and decrypts it if needed. Its values are hidden from output unless they are readable in git. */
 export async function readEnvFile(
   resolution: Resolution,
   reference: FileReference,
@@ -175,7 +176,8 @@ function hideValues(resolution: Resolution, path: string, text: string, values: 
     for (const unset of findUnset(traced))
       if (text.includes(`$${unset}`)) resolution.unsetAliases.set(unset, `a $variable in ${name} of ${path}`);
     const value = withoutUnset(traced);
-    // A token is replaced later, and its secret is hidden then.
+    // A value that consists only of tokens for secret references needs no hiding here. The secrets are hidden later,
+    // when they replace the tokens.
     const protection = value !== '' && replaceTokens(value, () => '') === '' ? 'none' : classifyValue(name, value);
     if (protection === 'none' || hasPlaceholderWord(value)) continue;
     // A database is often named after its stack, and redacting that name would make all output unreadable.

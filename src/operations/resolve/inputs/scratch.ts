@@ -8,7 +8,10 @@ import { filesToWrite, getProjectPath } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { scanFiles } from './file-scan.ts';
 
-/** Compose makes every path absolute. A relative path that leaves the repository ends in these folders, where it can be recognized. */
+/**
+ * How many folders deep the repository is nested in the scratch folder. Compose makes every path absolute, so a
+ * relative path that leaves the repository ends in one of these folders, where it can be recognized.
+ */
 const PARENT_FOLDERS = 16;
 /** Of a larger stack, only the files that Compose may read are copied. */
 const MAX_FULL_COPY_FILES = 256;
@@ -65,8 +68,9 @@ export async function fillScratch(resolution: Resolution, root: string): Promise
 }
 
 /**
- * Compose reports a missing file unless it is an optional env file, so such names are copied even if no reference to
- * them was found. Links and odd paths are copied because the copy is what rejects the unsafe ones.
+ * Whether a file of a large stack must be copied for Compose. Compose reports a missing file unless it is an optional
+ * env file, so names like those of env and YAML files are copied even if no reference to them was found. Links and odd
+ * paths are copied because the unsafe ones are rejected during copying.
  */
 const isNeeded = ({ tracked }: Resolution, { path, mode }: FileToWrite): boolean =>
   tracked.inputs.has(path) ||

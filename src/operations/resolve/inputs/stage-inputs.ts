@@ -186,7 +186,7 @@ class InputWalker {
     return file;
   }
 
-  /** The paths of a link's files, without the remote ones. */
+  /** Returns the paths of the files that an `include` or `extends` names, without the remote ones. */
   async #locateFiles({ files, place }: FileLink, scope: Scope): Promise<string[]> {
     const local = files.filter((file) => !isRemote(expand(file, scope)));
     this.#hasRemoteFiles ||= local.length < files.length;
@@ -376,7 +376,10 @@ async function parseComposeFile(resolution: Resolution, file: string, text: stri
 
 const expandHome = (path: string): string => (path.startsWith('~') ? join(homedir(), path.slice(1)) : path);
 
-/** An empty list counts as `!reset`: staging a file too many is safer than missing one. */
+/**
+ * Whether the `enabled` profiles activate the service. An empty `profiles` list counts as `!reset`, which activates it,
+ * because staging one file too many is safer than missing one.
+ */
 function isActive(parts: readonly ServicePart[], enabled: readonly string[]): boolean {
   const lists = parts
     .filter(({ fields }) => 'profiles' in fields)

@@ -1,5 +1,5 @@
-// Lets a check in CI resolve a stack without the controller's host: the variables and env files that git lacks get
-// stand-ins, so that Compose still reaches the mistakes behind them.
+// Lets a check in CI resolve a stack without the controller's host. Variables that git lacks get placeholder values,
+// and missing env files count as empty, so that Compose goes on and finds the stack's other mistakes.
 import { guessShape, type Shape } from '../../../core/preview/env-outline.ts';
 import { Placeholders } from '../../../core/preview/placeholders.ts';
 import { findUnset, interpolate } from '../../../core/render/interpolation.ts';
@@ -14,7 +14,7 @@ import type { Resolution } from '../resolution.ts';
 import { type StagedInputs, stageInputs } from './stage-inputs.ts';
 
 const standIns = new WeakMap<LoadedStack, Placeholders>();
-/** Compose gets these from Windlass, or is configured by them. */
+/** These variables get no placeholder, because Windlass sets them for Compose, or because they configure Compose. */
 const RESERVED_VARIABLE = /^(?:PATH|HOME|LANG|(?:COMPOSE|DOCKER|LD)_\w*)$/;
 
 /** Returns the declaration and the inputs to use in place of `found`. */
@@ -93,7 +93,7 @@ async function mayDependOnHost(
     (await Promise.all((layout.kind === 'compose' ? layout.files : []).map(readText))).join('\n');
   if (code === 'REFERENCE_MISSING' || code === 'HOST_FILE_REFUSED' || code === 'MOUNT_VARIABLE_UNSET') return true;
   if (code === 'COMPOSE_EMPTY') return /\bprofiles\b/.test(await readProject());
-  // The remaining patterns are Compose's words.
+  // The patterns below match the wording of Compose's error messages.
   if (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary)) return false;
   if (standIns.get(stack)?.occursIn(summary)) return true;
   if (code !== 'COMPOSE_INVALID') return false;

@@ -18,7 +18,7 @@ const MIN_SECRET_LENGTH = 6;
 export interface FileDeclaration {
   readonly kind: SwarmFileKind;
   readonly key: string;
-  /** With the plain name. */
+  /** The spec with the declared name, to which no digest of the content has been added yet. */
   readonly spec: NamedSpec;
   readonly place: Place;
 }
@@ -58,7 +58,8 @@ export class FileSet {
     this.#checkSize(declaration, content);
     const text = kind === 'secret' ? Buffer.from(bytes).toString().trim() : '';
     if (committed === null && text.length >= MIN_SECRET_LENGTH) this.#resolution.hide(text);
-    // Ciphertext reveals nothing either, and unlike the salt it survives the loss of the state folder.
+    // The name in the cluster includes a hash, which must not reveal private content. A config from git is hashed as it
+    // is, and an encrypted file by its ciphertext. Anything else needs the salt, which is lost with the state folder.
     const publicBytes = isDecrypted || kind === 'config' ? committed : null;
     const labeled = this.#label(declaration);
     const Name = buildFileName({

@@ -31,7 +31,10 @@ export interface ReadOptions {
   readonly subpath?: string;
 }
 
-/** The readers return null once the stack is blocked. `path` is absolute, as in the model. */
+/**
+ * Reads the `file` of a config or secret. `path` is absolute, as in the model. Like the other readers in this file, it
+ * returns null after an error that blocks the stack.
+ */
 export async function readDeclaredFile(
   resolution: Resolution,
   path: string,
@@ -78,12 +81,15 @@ export async function readTrackedFile(
   options: ReadOptions,
 ): Promise<FileContent | null> {
   const bytes = await resolution.tracked.read(oid);
-  // The path checks report these.
+  // An unusable file, such as a Git LFS pointer, is reported by check-paths.ts.
   if ([...resolution.tracked.unusable.keys()].some((unusable) => isWithin(path, unusable))) return null;
   return decode(resolution, path, bytes, isSealed ? null : oid, options);
 }
 
-/** Like `docker stack deploy`, it reads on the client's side: the content is sent to the cluster. */
+/**
+ * Reads a file on the controller's host and not on a node, as `docker stack deploy` reads it on the client. The content
+ * is sent to the cluster.
+ */
 export async function readHostFile(
   resolution: Resolution,
   path: string,

@@ -124,7 +124,7 @@ class FileResolver {
 
   /** Returns the name in the cluster. */
   async #addDeclared(kind: SwarmFileKind, key: string, decrypts: boolean): Promise<string> {
-    // An undefined one has been reported already.
+    // A config or secret that is not defined has been reported already, so it is treated as external here.
     const definition = this.#input.project[`${kind}s`]?.[key] ?? { external: true };
     const spec = buildSpec(definition, `${this.#files.namespace}_${key}`);
     const declaration = { kind, key, spec, place: this.#locate(`${kind}s`, key) };

@@ -13,7 +13,9 @@ import { handOverLeftBehind } from '../../storage/track-storage.ts';
 // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
 export const FOLLOW_GIT = { then: 'follow-git' } as const;
 
-/** It is idempotent. */
+/**
+ * Carries the holds, schedules and secrets of `stack` over to `target`, its ID on the new node. It is safe to repeat.
+ */
 export async function followStack(
   ctx: OperationContext,
   { stack, target }: { readonly stack: string; readonly target: string },
@@ -60,7 +62,10 @@ export async function reinstateHolds(
   for (const hold of holds) ctx.deps.store.putHold(stack, hold);
 }
 
-/** Returns the change that git still needs as a clause to append, or '' if git no longer declares the old copy. */
+/**
+ * Returns the change that git still needs as a clause to append, or '' if git no longer declares the stack on its old
+ * node.
+ */
 export async function describeReplacement(ctx: OperationContext, stack: string, target: string): Promise<string> {
   const live = await readCurrentFleet(ctx).catch(ignoreFault);
   const declared = live?.fleet.stacks.get(stack);

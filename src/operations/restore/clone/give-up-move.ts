@@ -4,8 +4,8 @@ import type { OperationContext } from '../../context.ts';
 import { dropUnfinishedWork, markReplaced } from '../../lifecycle/replaced-copies.ts';
 
 /**
- * Applies only once the target's node is removed from the settings, because nothing can confirm that the target has
- * stopped. The request then restarts the source. Returns false if the stack has no such move.
+ * Gives up the stack's move, but only once the target's node is removed from the settings, because nothing can confirm
+ * that the target has stopped. The request then restarts the source. Returns false if the stack has no such move.
  */
 export function giveUpMove({ deps, nodeNames }: Pick<OperationContext, 'deps' | 'nodeNames'>, stack: string): boolean {
   const { state } = deps;

@@ -101,7 +101,7 @@ async function fenceSource(ctx: OperationContext, plan: ClonePlan, move: MoveCon
   );
   save({ restartPolicies: { ...Object.fromEntries(policies), ...record().restartPolicies } });
   for (const [container] of policies) await deps.engine.setRestartPolicy(container, 'no', signal);
-  // This check must come after the policies are off: until then, a restart of the engine starts the containers.
+  // This check must come after the restart policies are off: until then, a restart of the engine starts the containers.
   if (plan.archive === null && (await isBackupStale(ctx, plan))) {
     save({ archive: null, backupAtMs: null, restore: null });
     return;
@@ -113,7 +113,10 @@ async function fenceSource(ctx: OperationContext, plan: ClonePlan, move: MoveCon
   save({ fencedAtMs: deps.clock.nowMs(), source: { stack, state: `stopped until ${target} is ready` } });
 }
 
-/** Throws unless the move has failed and nothing of the target is left. */
+/**
+ * Records the move as failed, so that it can be undone. It throws instead, and the move is retried, if the error was
+ * only an interruption or if the target may still be writing.
+ */
 async function recordFailure(ctx: OperationContext, plan: ClonePlan, move: MoveContext, error: unknown): Promise<void> {
   const { deps } = ctx;
   const { stack, target } = plan;

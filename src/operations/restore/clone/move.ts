@@ -198,7 +198,10 @@ async function retireSource(
   save({ source: { stack, state } });
 }
 
-/** Retries without hooks if they fail, because they may need the services that the move has stopped. */
+/**
+ * Uninstalls the source. If its hooks fail, it tries again without them, because they may need the services that the
+ * move has stopped.
+ */
 export async function uninstallSource(
   ctx: OperationContext,
   applied: Applied,

@@ -246,7 +246,10 @@ export async function planClone(
   return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared, storageLines) } };
 }
 
-/** A bare name in a request file is the stack on `local`, which its author may not expect. */
+/**
+ * Points out deployed stacks of the same name on other nodes. A name without a node in a request file means the stack
+ * on `local`, which its author may not expect.
+ */
 function describeNamesakes({ deps }: OperationContext, stack: string): string {
   const others = deps.store.allApplied().filter(({ project }) => project === getProjectName(stack));
   return others.length === 0
@@ -254,7 +257,10 @@ function describeNamesakes({ deps }: OperationContext, stack: string): string {
     : `; to mean ${others.map((other) => other.stack).join(' or ')}, name it so in a new request`;
 }
 
-/** Finds now what the restore planner would find only after the source has stopped. */
+/**
+ * Finds a reason why the stack cannot run on the target's node, such as a taken port. The restore planner would find it
+ * only after the source has stopped.
+ */
 async function findArrivalObstacle(
   ctx: OperationContext,
   { stack, desired, revision }: Applied,
@@ -377,7 +383,10 @@ async function findConsumer(ctx: OperationContext, provider: string): Promise<st
   return null;
 }
 
-/** Names the whole project directory, because a Compose project is discovered even without a Stack document. */
+/**
+ * Formats the command that removes the stack from git. It names the whole project directory, because a Compose project
+ * is discovered even without a Stack document.
+ */
 export const formatGitRemove = ({ layout, place }: LoadedStack): string =>
   layout.kind === 'compose' && layout.directory !== ''
     ? `\`git rm -r ${layout.directory}\``

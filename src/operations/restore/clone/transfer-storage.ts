@@ -71,11 +71,11 @@ interface Survey extends Transfer {
 interface Route extends Carried {
   readonly data: DataLocation;
   readonly uses: readonly Use[];
-  /** Its name in `leave`, which is the one in the backup settings. */
+  /** The name of this data in the request's `leave` list, which is the same as in the backup settings. */
   readonly name: string;
   /** The target mounts the same path, external volume or device, on whichever node it runs. */
   readonly isAbsolute: boolean;
-  /** Set if the archive brings it to `to`. */
+  /** The payload that brings the data to the target's location `to`, if the archive has one. */
   readonly payload: ArchivedData['payloads'][number] | undefined;
 }
 
@@ -119,7 +119,10 @@ export async function checkTransfer(
   };
 }
 
-/** Sealed files travel with the project's files. Each host has its own logs, sockets and devices. */
+/**
+ * Whether a move or clone has to account for the mount. Encrypted files are left out, because they travel with the
+ * project's files. So are logs, sockets and devices that are not backed up, because each host has its own.
+ */
 const isData = ({ source, verdict, capture }: DataLocation): boolean =>
   verdict !== null && verdict.reason !== 'encrypted' && (capture !== undefined || !isHostResource(source));
 
@@ -262,7 +265,7 @@ async function checkUncarried(survey: Survey, route: Route, carried: readonly Ro
     stack,
     before: uses,
     after: [],
-    // A folder above the mount lacks it: that is why it has a route of its own.
+    // Ignore the archived folders above this mount. They lack its data, which is why the mount has a route of its own.
     carried: carried.filter((other) => !contains(other.from, from)),
     isRelevant: () => true,
     locate: () => ctx.deps,
