@@ -87,7 +87,7 @@ export const listDeclaredNames = ({
     replicas > 0 && containerName !== null ? [{ name: containerName, service: name }] : [],
   );
 
-/** Whether the stack's own containers hold every port and name that it declares, so that no other container can. */
+/** Whether the stack's own containers have every port and name that it declares, so that no other container can. */
 export function holdsAllClaims(desired: Desired, index: ObservedIndex): boolean {
   const own = index.containers.get(desired.project) ?? [];
   const bound = own.flatMap(({ state, ports }) => (state === 'running' ? ports : []));

@@ -24,7 +24,7 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly needsWork: boolean;
   /** Whether the changes repair the applied state, as opposed to deploying a new one. */
   readonly isDrift: boolean;
-  /** Whether the drift is the work of an unfinished deploy, which git or a rollback has taken back. */
+  /** Whether that drift is the work of an unfinished deploy, which git or a rollback has taken back. */
   readonly isRevert?: boolean;
   /** Whether the deploy carries out a manual or automatic rollback. */
   readonly isRollback?: boolean;

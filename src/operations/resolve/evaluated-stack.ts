@@ -27,10 +27,7 @@ export interface EvaluatedStack {
   readonly health: Health;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
-  /**
-   * The one-shots that have failed, but whose failure does not block the stack, because a rollback went on without
-   * them.
-   */
+  /** The one-shots that failed in a rollback without stopping it. They count as completed until they run again. */
   readonly failedOneShots?: readonly string[];
   /**
    * The one-shots that may fail in a restore, because a rollback had gone on despite their failure when the archive was

@@ -13,7 +13,10 @@ import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
-/** Returns undefined if the request asked for the current images. */
+/**
+ * Reads which images the archive records for its services. Returns undefined if the request asked for the current
+ * images instead.
+ */
 export async function loadArchivedImages(
   ctx: OperationContext,
   synthetic: SyntheticCommit,

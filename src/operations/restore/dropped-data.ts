@@ -10,7 +10,10 @@ import { toLeftBehind } from '../storage/review-deploy.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
-/** Call it before the switch removes the containers. The restore itself reports the data that it replaces. */
+/**
+ * Records the live stack's mounts, for `nameDroppedData`. Call this before the switch to the restored data removes the
+ * containers. It skips the data that the restore replaces, which the restore itself reports.
+ */
 export async function recordLiveUses(journal: RestoreJournal): Promise<void> {
   const { ctx, plan, record } = journal;
   const applied = ctx.deps.store.applied(plan.target);
@@ -29,7 +32,10 @@ export async function recordLiveUses(journal: RestoreJournal): Promise<void> {
   if (liveUses.length > 0) journal.save({ liveUses });
 }
 
-/** `evaluated` is the deployed stack. `get` then shows the data as it does after a commit. It is idempotent. */
+/**
+ * Reports the recorded live data that `evaluated`, the deployed restored stack, no longer mounts. `windlass get` then
+ * shows it like data that a commit has left behind. It is safe to repeat.
+ */
 export async function nameDroppedData(journal: RestoreJournal, evaluated: EvaluatedStack): Promise<void> {
   const { ctx, plan, record } = journal;
   const { deps } = ctx;

@@ -1,4 +1,5 @@
-// Ends a restore whose stack runs on the restored data: brings back the other users, and retains the replaced data.
+// Ends a restore whose stack runs on the restored data: restarts the other containers that use the data, and retains
+// the replaced data.
 
 import { asFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -110,7 +111,10 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   }
 }
 
-/** Removes the staged copies. One that cannot be removed is left to the garbage collection. */
+/**
+ * Removes the volumes and folders into which the archive was unpacked before the switch. One that cannot be removed is
+ * left to the garbage collection.
+ */
 async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   const { state, clock, settings } = ctx.deps;

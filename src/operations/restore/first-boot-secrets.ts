@@ -1,4 +1,5 @@
-// Redirects a first boot's secrets to its target stack, so that the rebuilt data matches the target's passwords.
+// A first boot is a temporary stack that rebuilds restored data from dumps. This file redirects its secrets to the
+// stack being restored, so that the rebuilt data matches that stack's passwords.
 import type { Scope, Vault } from '../../ports/vault.ts';
 import type { State } from '../../state/state.ts';
 

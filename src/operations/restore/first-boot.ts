@@ -1,4 +1,5 @@
-// Rebuilds staged volumes from dumps in an isolated, temporary copy of the stack.
+// Runs the "first boot" of a restore: an isolated, temporary copy of the stack that rebuilds the restored volumes from
+// dumps before they go live.
 
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -71,7 +72,10 @@ function listBootData({ made, volumes, folders }: RestorePlan): Pick<SyntheticCo
   return Object.values(data).some((list) => list.length > 0) ? { private: data } : {};
 }
 
-/** The live stack keeps running meanwhile. The caller must call `removeFirstBoot` afterwards, also on failure. */
+/**
+ * Starts the temporary stack, replays the dumps and stops it again, while the live stack keeps running. The caller must
+ * call `removeFirstBoot` afterwards, also on failure.
+ */
 export async function runFirstBoot(
   ctx: OperationContext,
   plan: RestorePlan,
@@ -124,7 +128,7 @@ export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, 
   const { state, settings } = deps;
   const { payloads } = requireArchiveTools(deps);
   const name = toFirstBootName(plan.target);
-  // The generation is stored first, so without it there is nothing to remove.
+  // `runFirstBoot` stores this record before it creates anything, so without it there is nothing to remove.
   if (state.stack.generations.get(name) === null) return;
   const project = getProjectName(name);
   await ctx.node.runtime(getPlannedRuntime(plan)).remove({ project }, signal);

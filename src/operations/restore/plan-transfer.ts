@@ -20,7 +20,10 @@ export interface TransferOptions {
   readonly isSourceDead?: boolean;
 }
 
-/** Like `planRestore`. A stack that is new on its node gets its images from the old one, and replaces nothing. */
+/**
+ * Plans like `planRestore`. If the stack is new on the target's node, its images are copied from the old node, and the
+ * request waits if it would replace any data on the new one.
+ */
 export async function planTransfer(
   ctx: OperationContext,
   request: RestoreRequest,

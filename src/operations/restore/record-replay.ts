@@ -13,7 +13,10 @@ const FAILURES: readonly FaultCode[] = ['REPLAY_FAILED', 'ROWS_DIFFER', 'SERVICE
 const findDump = ({ payloads }: Manifest, service: string): string | undefined =>
   payloads.find(({ kind, name }) => kind === 'dump' && name === service)?.blob.digest;
 
-/** Call it once the rows are compared. A replay that went past failed statements proves nothing. */
+/**
+ * Records that the dump could be replayed. Call this once the rows have been compared. A replay that skipped failed
+ * statements proves nothing, and is not recorded.
+ */
 export async function recordProof(
   { state }: Dependencies,
   manifest: Manifest,

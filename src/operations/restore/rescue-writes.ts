@@ -1,4 +1,5 @@
-// Archives what the services of a failed handover have written, before the rollback removes that data.
+// A handover is a restore whose target takes over from a stopped stack, as in a move. If it fails, this file archives
+// what the target's services have written, before the rollback removes that data.
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { backup } from '../backup/backup.ts';
@@ -6,7 +7,10 @@ import { deleteQuiesceRecords, getActiveMove } from '../guards/quiesce-records.t
 import { stopForGood } from '../lifecycle/replaced-copies.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
-/** A stack that never became ready may still have acknowledged writes. It is idempotent. */
+/**
+ * Archives the target's data, because even a stack that never became ready may have acknowledged writes. It is safe to
+ * repeat.
+ */
 export async function rescueWrites(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   if (record.rescue !== 'due') return;

@@ -29,7 +29,10 @@ export const createRestoreRecord = (
   items: {},
 });
 
-/** Lists none for a Swarm stack: a node that did not answer earlier would make its old volumes look new. */
+/**
+ * Lists the target's volumes, so that a rollback can tell which ones the restore has created. It lists none for a Swarm
+ * stack, because the old volumes of a node that did not answer at first would look new.
+ */
 export async function listProjectVolumes(
   ctx: OperationContext,
   { target: stack, volumeNodes }: RestorePlan,

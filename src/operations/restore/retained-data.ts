@@ -56,8 +56,8 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   if (applied === null) return true;
   // A restore may be switching back to this location.
   if (findUnfinishedRestore({ state }, retained.stack)) return true;
-  // The safety archive lacks the last writes so far. A later restore may have moved them, so all of the stack's data
-  // stays.
+  // While a safety archive still lacks the last writes, only the replaced data has them. A later restore may have moved
+  // that data, so all of the stack's retained data stays.
   if (listDueSafetyArchives({ state }).some(({ plan }) => plan.target === retained.stack)) return true;
   if (isWithin(retained.name, getRetainedDir(settings.stateDir, retained.stack))) return false;
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;

@@ -76,7 +76,8 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     deleteUnusedCommits(journal);
   } catch (error) {
     const fault = asFault(error, 'RESTORE_FAILED');
-    // The other users need not wait for this stack once their data is back. The next attempt reports a failure.
+    // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
+    // the next attempt at the rollback reports that.
     if (journal.record.switch?.isUndone) await releaseUsers(journal, signal).catch(() => {});
     journal.report('going back', `the rollback is incomplete: ${journal.ctx.deps.redact(fault.message)}`);
     throw new Fault(

@@ -24,7 +24,7 @@ async function findCurrentValue(
   { scope, key }: VaultValue,
   owner: string,
 ): Promise<string | null> {
-  // Only a reference without a scope finds a secret that has moved to another one.
+  // Only a reference without a scope finds a secret that has moved to another scope.
   const isUnscoped = Object.values(vars).some((value) => value.kind === 'ref' && value.ref === `ref+vault://${key}`);
   const nearest: readonly Scope[] = [`stack/${owner}`, ...(group ? [`group/${group}` as const] : []), 'fleet'];
   const own = toTargetScope(scope, stack, owner) as Scope;

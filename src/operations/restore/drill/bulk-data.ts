@@ -13,9 +13,9 @@ import { requireArchiveTools, requireTrees } from '../../archive/read-archive.ts
 import type { Dependencies } from '../../dependencies.ts';
 import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
 
-/** What a copy has of one volume or folder. */
+/** Which files of one bulk volume or folder a drill or rehearsal restores. */
 export interface BulkData extends PartialPayload {
-  /** As `backup.bulk` would name it. */
+  /** The name of the data, as `backup.bulk` would write it. */
   readonly label: string;
   readonly totalFiles: number;
   readonly restoredFiles: number;

@@ -99,7 +99,7 @@ export async function cleanUpDrills(
   return stacks;
 }
 
-/** The record is deleted last, so the cleanup can be repeated. */
+/** Removes all that one drill has created. Its record is deleted last, so that a failed cleanup can be repeated. */
 async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, signal: AbortSignal): Promise<void> {
   const { state, store } = ctx.deps;
   signal.throwIfAborted();
@@ -131,7 +131,10 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   state.archive.activeDrills.delete(record.id);
 }
 
-/** Only its container shows whose an anonymous volume is, so call this before any is removed or replaced. */
+/**
+ * Adds the anonymous volumes of a drill's temporary stacks to its record, so that the cleanup removes them. Only a
+ * container shows to which stack such a volume belongs, so call this before any container is removed or replaced.
+ */
 export async function recordAnonymousVolumes(ctx: OperationContext, id: string): Promise<readonly string[]> {
   const { activeDrills } = ctx.deps.state.archive;
   const record = activeDrills.get(id);
@@ -177,7 +180,8 @@ function deleteRestoreRecords(state: State, { id, names, pinsBefore }: ActiveDri
     restores.delete(restoreId);
   }
   for (const [archive, previousPin] of Object.entries(pinsBefore)) {
-    // Keep a pin that another operation has set in the meantime.
+    // Give the archive back the pin against retention that it had before the drill, unless another operation has set
+    // one in the meantime.
     const pin = parseArchivePin(state.archive.pins.get(archive) ?? '');
     if (pin?.kind !== 'restored' || !names.includes(pin.stack)) continue;
     if (previousPin === null) state.archive.pins.delete(archive);

@@ -47,8 +47,8 @@ export interface Member {
   readonly archive: string;
   readonly manifest: Manifest;
   /**
-   * Set for a stack that is copied as a neighbour, not for a plug. The stack under test is tried even if this copy
-   * fails.
+   * Set for a neighbour, which is a stack that the stack under test uses without a plug, for example through
+   * `dependsOn`. The stack under test is tried even if the neighbour's copy fails.
    */
   readonly neighbour?: Neighbour | undefined;
   /** The data of which the copy gets only a part. By default it gets everything. */
@@ -147,7 +147,10 @@ export interface Copies extends StartedCopy {
   readonly failures: ReadonlyMap<string, string>;
 }
 
-/** The caller holds the leases of `listCopyLeases`, and calls `removeCopies` afterwards, also on failure. */
+/**
+ * Restores each member as an isolated copy. The caller holds the leases of `listCopyLeases`, and calls `removeCopies`
+ * afterwards, also on failure.
+ */
 export async function restoreCopies(
   ctx: OperationContext,
   isolatedCtx: OperationContext,
@@ -302,7 +305,10 @@ export async function testCopy(
   return true;
 }
 
-/** It cannot be cancelled, and never throws: if it fails, the record stays for a retry. */
+/**
+ * Removes the temporary stacks of drills, rehearsals and opened backups. It cannot be cancelled, and never throws: if
+ * it fails, their record stays for a retry.
+ */
 export async function removeCopies(ctx: OperationContext, note?: (line: string) => void): Promise<void> {
   await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
     note?.(`drill cleanup failed and will be retried: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`),

@@ -1,4 +1,5 @@
-// Lets the drills and rehearsals of a node take turns. Work that nobody waits for gives way to work that someone does.
+// Lets the drills and rehearsals of a node take turns. Background work is cancelled when a deploy or an operator needs
+// the turn.
 import { Fault } from '../../../core/fault.ts';
 import { formatStackId, getNodeName } from '../../../core/state/stack-id.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
@@ -7,7 +8,10 @@ import type { OperationContext } from '../../context.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 
 const POLL_MS = 500;
-/** A waiting process repeats its claim at every poll, so an older one is that of a process that has ended. */
+/**
+ * A process that waits for the drill lease stores a claim, and renews it at every poll. A claim older than this is from
+ * a process that has ended.
+ */
 const CLAIM_EXPIRY_MS = 5_000;
 
 /** Each node has its own lease, so that none waits for another. */
@@ -15,7 +19,9 @@ const toDrillLease = (node: string): string => formatStackId('@drill', node);
 
 export const toOpenLease = (copy: string): string => `${copy}/@open`;
 
-/** The leases that the process of these copies holds for as long as it needs them. */
+/**
+ * Lists the leases that the process of a drill, rehearsal or opened backup holds while it needs its temporary stacks.
+ */
 export const listCopyLeases = ({ stack, names, isOpened }: ActiveDrillRecord): readonly string[] =>
   isOpened ? names.map(toOpenLease) : [toDrillLease(getNodeName(stack))];
 

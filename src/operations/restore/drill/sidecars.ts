@@ -18,17 +18,22 @@ const EXPORTED_PATHS = /^\/(?:$|(?:proc|sys|dev|run|var\/(?:run|log|lib\/docker)
 export interface CopyPurpose {
   /** The services that the copy exists for, such as those that an update changes. */
   readonly subjects: readonly string[];
-  /** Only for the stack of a drill. The copy is then kept if it fails because these services need the host. */
+  /**
+   * Set only for the stack that a drill tests. If its copy fails because some services need the host, the copy is kept,
+   * and this is called with those services.
+   */
   readonly onIsolated?: (services: readonly string[]) => void;
   /** Only for the stack of an opened backup, whose copy is kept even if some of its services do not come up. */
   readonly keepsBroken?: boolean;
-  /** Only for the stack of a rehearsal. */
+  /** The update to try. Set only for the stack that a rehearsal updates. */
   readonly update?: {
     readonly stack: LoadedStack;
     readonly project: ComposeProject;
     /** The services that work in the live stack. */
     readonly working: readonly string[];
-    /** Called for a service that depends on a subject, and is left out although it lost no access to the host. */
+    /**
+     * Called for a service that depends on one of `subjects`, and is left out although it lost no access to the host.
+     */
     onClientLeftOut(service: string): void;
   };
 }

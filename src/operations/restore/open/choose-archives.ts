@@ -58,7 +58,7 @@ export async function chooseArchives(
   };
 }
 
-/** A replica may keep backups for longer than the main store. */
+/** Lists the undamaged backups in all stores, because a replica may keep backups for longer than the main store. */
 async function listIntactBackups(deps: Dependencies, note: (line: string) => void): Promise<readonly Backup[]> {
   const { store, own = store, replicas = [] } = requireArchiveTools(deps).archives;
   const stores = [{ name: undefined, store: own }, ...replicas];

@@ -26,7 +26,7 @@ export class PortForwarder {
   readonly #closed = new AbortController();
   readonly #copy = Promise.withResolvers<Desired>();
   readonly #listeners: LoopbackListener[] = [];
-  /** By service. */
+  /** The relay into each service's container, by service name. */
   readonly #relays = new Map<string, Promise<ContainerRelay>>();
 
   constructor(ctx: OperationContext, note: (line: string) => void) {

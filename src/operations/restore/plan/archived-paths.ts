@@ -24,7 +24,7 @@ import { getFolderHost } from '../swarm/folder-nodes.ts';
 export const isPathPayload = ({ kind, file }: PayloadRecord): boolean =>
   kind === 'bind' || kind === 'host' || (kind === 'file' && file !== undefined);
 
-/** The path in a stack's tree that stands for the payload. */
+/** Returns the path that represents the payload within the stack's tree, its folder of files in the state directory. */
 export const toTreePath = ({ kind, name }: PayloadRecord): string =>
   kind === 'host' ? archivedHostPath(name) : stripGenerationPrefix(name);
 
@@ -131,7 +131,10 @@ export async function locateLivePath(
   return { kind, path, within: dirname(path), isOnHost };
 }
 
-/** A pin without a folder means that the operator has moved the data to the state directory. */
+/**
+ * Finds where in the overlay the data of `treePath` is, or returns null. If a path is recorded as being in the overlay
+ * (pinned), but is neither mounted nor there, the operator has moved its data to the state directory.
+ */
 async function findOverlayPath(
   { state, store, hostFiles }: Dependencies,
   stack: string,

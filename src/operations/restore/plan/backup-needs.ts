@@ -25,7 +25,7 @@ export interface BackupNeeds {
   readonly needs: readonly SpaceNeed[];
   /** What a restore of that backup would write. */
   readonly data: readonly StagedData[];
-  /** One for each size that is unknown. */
+  /** A warning for each volume or folder whose size is unknown. */
   readonly warnings: readonly string[];
 }
 
@@ -45,7 +45,7 @@ export async function checkBackup(
   const { archives, payloads } = requireArchiveTools(ctx.deps);
   await probeMainStore(ctx.deps);
   if (archives.directory !== undefined && (await ctx.deps.sharesFileSystem())) {
-    // This process writes the store's files itself, so no helper container can stand in.
+    // This process writes the store's files itself, so it needs write access even if a helper container has it.
     const file = { kind: 'file', path: `${archives.directory}/lock`, within: archives.directory } as const;
     const obstacle = await payloads.findWriteObstacle?.(file, signal, { isDirect: true });
     if (obstacle) throw noWayFault(obstacle);

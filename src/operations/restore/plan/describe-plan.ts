@@ -103,7 +103,7 @@ export async function describeGitDifferences(
     return [`cannot compare the archive with git: ${ctx.deps.redact(getErrorMessage(error))}`];
   }
   const restored = evaluated.resolved.desired.services;
-  // Git does not know about generations, so compare the declared folder paths.
+  // Git does not know the `.generation-N` folders in which a restore stages data, so compare the declared paths.
   const tree = `${getTreeDir(ctx.deps.settings.stateDir, evaluated.name)}/`;
   const formatValue = (value: string | null): string =>
     value === null

@@ -29,11 +29,16 @@ function listReplacedData(
   ];
 }
 
-/** Such a folder belongs to the operator, so it is never garbage-collected. */
+/**
+ * Whether the data is a folder outside the stacks' directory. That belongs to the operator, and is never cleaned up.
+ */
 export const isInOverlay = ({ settings }: Dependencies, { kind, name }: ReplacedData): boolean =>
   kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
 
-/** Uses only the manifest and the stored state, so it needs no restore plan. It cannot name anonymous volumes. */
+/**
+ * Lists the live data that restoring the archive would replace. It uses only the manifest and the stored state, so it
+ * needs no restore plan. It cannot name anonymous volumes.
+ */
 export function listDataReplacedByArchive(
   deps: Dependencies,
   applied: Applied | null,

@@ -16,7 +16,7 @@ export interface SpaceNeed {
   readonly host: string;
   readonly disk: Disk;
   readonly bytes: number;
-  /** Completes "needs space for". */
+  /** What the space is for, such as "the restored data". The error message puts it after "for". */
   readonly purpose: string;
   /** The disk is that of the archive store. */
   readonly isStore?: true;

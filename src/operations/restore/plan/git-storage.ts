@@ -13,7 +13,10 @@ import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 
-/** The context's source must serve the plan's commit. `generation` is the stack's after the switch. */
+/**
+ * Describes each restored mount for which git's version uses another location. `ctx` must be able to read the plan's
+ * synthetic commit. `generation` says where the stack's volumes and folders are once the restored data is live.
+ */
 export async function listDataDroppedByGit(
   ctx: OperationContext,
   { target, commit }: RestorePlan,

@@ -50,7 +50,7 @@ export interface Sharing {
 
 interface Located {
   readonly location: Location;
-  /** The paths in it that the archived version could write, where '' is all of it. */
+  /** The paths within `location` that the archived version could write, where '' means all of it. */
   readonly written: readonly string[];
 }
 

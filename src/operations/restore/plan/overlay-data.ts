@@ -1,5 +1,6 @@
-// Puts the data that an archived stack kept in the overlay back there, also on a controller that has no pins for it.
-// Other stacks may share that data, and the stack looks for it there once it follows git.
+// Puts the data that an archived stack kept in the overlay back there, even if the controller has no "pins" for it,
+// which are its records of the mounted paths that live in the overlay. Other stacks may share that data, and the stack
+// looks for it there once it follows git.
 
 import { join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
@@ -29,7 +30,10 @@ export interface OverlayOrigin {
 export const toRepositoryPath = (treePath: string): string =>
   treePath.replace(/^\.outside\/((?:__(?:\/|$))+)/, (_, parents: string) => parents.replaceAll('__', '..'));
 
-/** `model` is that of the restored stack. The mounts inside such a folder are included. */
+/**
+ * Lists the paths that the archived stack had in the overlay, including the mounts inside such a folder. `model` is
+ * that of the restored stack.
+ */
 export function listOverlayOrigins(
   deps: Dependencies,
   { target, made, folders }: Planned,
@@ -63,7 +67,10 @@ export function listOverlayOrigins(
   });
 }
 
-/** Selects the paths that the restore must pin. A copy gets none, because the overlay's data is its original's. */
+/**
+ * Selects the paths that the restore must put into the overlay and record as living there. A sandboxed or renamed copy
+ * of a stack gets none, because the overlay's data belongs to the original.
+ */
 export async function planOverlayPaths(
   deps: Dependencies,
   { stack, target, made }: Planned,
@@ -90,7 +97,10 @@ export async function planOverlayPaths(
   return paths.sort();
 }
 
-/** Call it once the restored data is in place. It is idempotent. */
+/**
+ * Records that the plan's `overlayPaths` live in the overlay. Call this once the restored data is in place. It is safe
+ * to repeat.
+ */
 export async function pinOverlayPaths(deps: Dependencies, { target, made, overlayPaths }: RestorePlan): Promise<void> {
   const { hostFiles, files, state } = deps;
   if (!overlayPaths || hostFiles.overlay === null) return;

@@ -254,7 +254,7 @@ export async function planRestore(
   } = await matchStaging(planCtx, staged, manifest, evaluated, request, signal);
   lines.push(...skipped);
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
-  // A quick plan copies no image from the original's node, so a missing one proves nothing there.
+  // With `plansQuickly`, no image is copied from the original's node, so on another node a missing image is no error.
   if (!deps.settings.plansQuickly || isOnTargetNode(manifest.stack))
     await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
   const model = await evaluated.resolved.project(signal);

@@ -101,7 +101,10 @@ export async function allocateStaging(
   return { volumes, folders };
 }
 
-/** Returns a generation that is newer than the stack's other data, and whose names are all free. */
+/**
+ * Returns a generation number, which goes into the names of the volumes and folders that a restore stages. It is higher
+ * than those of the stack's other data, and all names with it are free.
+ */
 export async function findUnusedGeneration(
   { deps }: OperationContext,
   target: string,
@@ -114,7 +117,8 @@ export async function findUnusedGeneration(
   const { payloads } = requireArchiveTools(deps);
   const tree = getTreeDir(settings.stateDir, target);
   for (let number = findNewestGeneration(state, target) + 1; ; number++) {
-    // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
+    // Staging empties its folder, so it must not exist yet: after a loss of the state database, it may hold the
+    // unrecorded data of an earlier restore.
     const folders = [
       ...paths.map((path) => `${tree}/${generationFolder(number, path)}`),
       `${getRetainedDir(settings.stateDir, target)}/generation-${number}`,

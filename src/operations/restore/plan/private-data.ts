@@ -16,7 +16,10 @@ export function listSharedData({ payloads, volumes }: Manifest): Required<Pick<P
   };
 }
 
-/** A name is free on another node, but a share that the volume points to would still hold the original's data. */
+/**
+ * Whether the restored volume may have its archived name. The name is free on another node, but a network share that
+ * the volume points to would still hold the original's data.
+ */
 export const mayKeepName = (stack: string, target: string, volume: Manifest['volumes'][number], isSuccessor = false) =>
   target === stack ||
   ((isSuccessor || getProjectName(target) === getProjectName(stack)) && !isStoredOutsideDocker(volume));

@@ -17,7 +17,7 @@ export type RestorePlanResult =
       readonly origins: readonly OverlayOrigin[];
       /** Describes the restored data that git's version of the stack does not mount. */
       readonly droppedByGit: readonly string[];
-      /** The disk space that it takes, which a recovery adds up. */
+      /** The disk space that the restore needs. A recovery adds up the needs of all its restores. */
       readonly needs: readonly SpaceNeed[];
       /** What the stack needs on its node, and does not create. */
       readonly missing: readonly External[];

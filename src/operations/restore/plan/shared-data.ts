@@ -55,7 +55,7 @@ export async function findSharedDataConflict(
 
 const getVolumeName = ({ location }: Use): string | null => (location.kind === 'volume' ? location.name : null);
 
-/** Each `service` is the name of a container, or of a Swarm service. */
+/** Lists the mounts of the stack's running services. In the result, `service` names a container or a Swarm service. */
 async function listRunningUses(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<readonly Use[]> {
   const [project, node] = [getProjectName(stack), ctx.node.name];
   if (isSwarmStack(ctx, stack)) {

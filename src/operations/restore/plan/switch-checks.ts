@@ -1,4 +1,5 @@
-// Checks and describes the switch of a planned restore: who is stopped for it, and what free space a copy needs.
+// Checks and describes the switch of a planned restore, in which the restored data replaces the live data: which
+// containers are stopped for it, and how much free space it needs to copy data.
 
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
@@ -23,7 +24,7 @@ export type SwitchCheck =
     }
   | { readonly kind: 'wait'; readonly why: string };
 
-/** The context's source must serve the plan's commit. Throws PAYLOAD_NO_WAY. */
+/** `ctx` must be able to read the plan's synthetic commit. Throws PAYLOAD_NO_WAY. */
 export async function checkSwitch(
   ctx: OperationContext,
   plan: RestorePlan,

@@ -1,4 +1,5 @@
 // Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
+// Such a commit exists only in Windlass's state, and lets the restored stack be deployed like one from git.
 
 import {
   type DerivedField,
@@ -240,7 +241,7 @@ function buildStackDocument(
   // The synthetic commit does not hold the stacks that `dependsOn` names.
   delete spec['dependsOn'];
   delete spec[FOLDER_KEY];
-  // A restore brings back one copy of a stack that runs on several nodes.
+  // Even if the stack runs on several nodes, a restore brings it back on only one.
   delete spec['nodes'];
   const vars: Doc =
     isMissing('vars') && declared

@@ -84,7 +84,8 @@ export async function planRecover(
     const owner = await findNameConflict(ctx, target);
     if (owner !== null) return { kind: 'wait', why: `the name ${target} is already used by ${owner}` };
   }
-  // Check the restored data alone first, because each plan reads its whole archive. Those find the nodes of Swarm volumes.
+  // Check the space for the restored data before planning, because each plan reads its whole archive. Swarm stacks are
+  // left to their plans, which find the nodes of their volumes.
   const stagingNeeds: SpaceNeed[] = [];
   for (const [stack, { manifest }] of parsedByStack)
     if (manifest.runtime !== 'swarm')

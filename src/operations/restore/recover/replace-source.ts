@@ -1,4 +1,4 @@
-// Lets a recovered stack take the place of its copy on another node, which may be dead.
+// Lets a recovered stack take the place of the original stack (the "old copy") on another node, which may be dead.
 import type { Hold } from '../../../core/state/applied.ts';
 import type { RecoverStep } from '../../../state/records/recover.ts';
 import type { OperationContext } from '../../context.ts';

@@ -20,7 +20,7 @@ export interface RecoveredStack {
 interface Route extends Carried {
   readonly target: string;
   readonly label: string;
-  /** It is certain that the stack had the data at `from`, and a restore puts something at `to`. */
+  /** Whether it is certain that the stack had the data at `from`, and that the restore puts something at `to`. */
   readonly isRestored: boolean;
   readonly cure: string;
 }

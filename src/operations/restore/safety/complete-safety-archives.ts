@@ -37,8 +37,9 @@ export const SAFETY_RETRY_MS = 15 * 60_000;
 const attempts = new WeakMap<State, Map<string, Promise<void>>>();
 
 /**
- * Takes no lease, so the restored stacks are healed meanwhile. A failure is reported and tried again by a later call,
- * and the previous data is kept until then. Returns the selected restores whose safety archive is still incomplete.
+ * Completes the safety archives that are due. It takes no lease, so the restored stacks are healed meanwhile. A failure
+ * is reported and tried again by a later call, and the previous data is kept until then. Returns the selected restores
+ * whose safety archive is still incomplete.
  */
 export async function completeSafetyArchives(
   ctx: OperationContext,
