@@ -14,7 +14,7 @@ export interface TransferListeners {
   readonly onTransfer?: ((progress: TransferProgress | null) => void) | undefined;
 }
 
-/** A new activity starts a new measurement. */
+/** Reports the bytes transferred so far. A change of `activity` starts a new measurement of the rate. */
 export type ReportBytes = (activity: string, doneBytes: number, totalBytes: number | null) => void;
 
 /** `store` saves the progress for other processes, and gets null at the end if it has saved any. */

@@ -25,7 +25,7 @@ export interface Replica {
   readonly encryption?: StoreEncryption | null;
   /** How many archives of each stack it keeps. Without it, nothing prunes the replica by itself. */
   readonly keep?: RetentionPolicy;
-  /** Absent without a restic repository. */
+  /** Copies restic snapshots to the replica. Absent without a restic repository. */
   readonly copySnapshots?: SnapshotCopier;
 }
 
@@ -44,11 +44,14 @@ export interface ArchiveBackend {
   readonly replicas?: readonly Replica[];
   /** The restic repository, for stacks that choose to store their payloads there. */
   readonly repository?: BlobRepository | null;
-  /** Takes new backups in the place of `repository`, if that is a folder or is retired. */
+  /**
+   * The per-node restic repositories inside the store. They take new backups in the place of `repository`, if that is a
+   * folder or is retired.
+   */
   readonly nodeRepositories?: NodeRepositories | undefined;
   /** Says why this host cannot run restic, or returns null if it can. Absent in a simulation. */
   findResticProblem?(signal: AbortSignal): Promise<string | null>;
-  /** Absent if the payloads are not real tars, as in a simulation. */
+  /** Reads single files out of archives. Absent if the payloads are not real tars, as in a simulation. */
   readonly files?: ArchivedFiles;
   /** Returns one line with the controller's public key and the signature. Creates the key on first use. */
   sign(bytes: Uint8Array): string;

@@ -11,7 +11,7 @@ export interface RepositoryPutResult {
   readonly restic: ResticLocation;
 }
 
-/** No prune touches the repository until the `BlobWriter` is closed. */
+/** One node's restic repository, opened for a backup. No prune touches it until the `BlobWriter` is closed. */
 export interface NodeWriter {
   readonly repository: TreeRepository;
   /** Every new snapshot needs these tags. */
@@ -74,7 +74,8 @@ export interface NodeRepositories extends Pick<BlobRepository, 'read'> {
   /** Several backups may write at once. Throws like `BlobRepository.open`. */
   open(stack: string, signal: AbortSignal): Promise<BlobWriter>;
   /**
-   * Sends only the data that this store lacks. With `repair`, it reads the copies back and replaces what is damaged.
+   * Copies snapshots from another store, and sends only the data that this store lacks. With `repair`, it reads the
+   * copies back and replaces what is damaged.
    */
   copyFrom(
     payloads: readonly NodePayload[],
@@ -102,7 +103,7 @@ export interface BlobWriter {
    * Absent if `archives.restic` is on a server, which only restic itself can reach.
    */
   readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
-  /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
+  /** Lets the next backup write. Call it only after the manifest that references the new blobs is stored. */
   close(): void | Promise<void>;
 }
 
@@ -135,11 +136,13 @@ export interface BlobRepository {
 
 /** What an archive store needs of a repository that holds some of its payloads. */
 export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read' | 'markUnreferenced' | 'collect'> {
-  /** Whether the snapshot may be here. By default, that holds for those that name no node. */
+  /**
+   * Whether this repository may have the snapshot. By default, it may have any snapshot whose location names no node.
+   */
   mayHold?(location: ResticLocation): boolean;
   readonly trees?: TreeReader;
   markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
-  /** A cheap check for a repository that most stores do not have. */
+  /** Tells cheaply whether the repository exists, which in most stores it does not. */
   exists?(): Promise<boolean>;
 }
 
@@ -153,7 +156,10 @@ export interface CopiedSnapshots {
   readonly digests: ReadonlySet<string>;
   /** How much was sent. */
   readonly sizeBytes: number;
-  /** Ends their protection from garbage collection. Call it once, after the manifest is stored or has failed. */
+  /**
+   * Lets garbage collection remove the copied snapshots again. Call it once, after the manifest is stored or has
+   * failed.
+   */
   release(): void;
 }
 

@@ -1,9 +1,9 @@
 // A remote of the operator's clone, reached with their own git credentials.
 
-/** A branch, pull request head or statement tag, as last fetched. */
 /** Where the clone keeps what it has fetched, as `KIND/NAME`. */
 export const FETCHED = 'refs/windlass/fetched';
 
+/** A branch, a pull request head, or a tag that signs a request or policy, as last fetched. */
 export interface RemoteRef {
   readonly kind: 'branch' | 'pull' | 'tag';
   /** The name of the branch or tag without `refs/heads/` or `refs/tags/`, or the number of the pull request. */

@@ -1,5 +1,5 @@
-// The operator's local clone, in which statements are signed with their own git configuration.
-// It never rewrites history or discards local changes.
+// The operator's local git clone, in which requests and policies are signed with their own git configuration. Each
+// signature is a commit or tag, called a statement. It never rewrites history or discards local changes.
 import type { CloneRemote } from './clone-remote.ts';
 import type { StatusReader } from './status-ref.ts';
 
@@ -61,7 +61,7 @@ export interface SigningConfig {
 export interface WantedKeys {
   /** Maps fingerprints to their owners. */
   readonly principals: ReadonlyMap<string, string>;
-  /** Keeps git's configured key even if it is not among them. */
+  /** Keeps git's configured key even if it is not among `principals`. */
   readonly keepsConfiguredKey: boolean;
 }
 
@@ -121,8 +121,8 @@ export interface Clone {
   statements(commit: string): Promise<readonly CloneObject[]>;
   object(oid: string): Promise<CloneObject | null>;
   /**
-   * Describes the key of later signatures. If git's key is not a wanted one, the operator's first SSH key that is
-   * wanted takes its place, for this clone and its views.
+   * Describes the key that will sign. If git's configured key is not among `wanted`, the operator's first SSH key that
+   * is takes its place, for this clone and the views that `at` returns.
    */
   signing(wanted?: WantedKeys): Promise<SigningConfig>;
   /** Whether a branch with this name can be created. */

@@ -97,7 +97,7 @@ export interface ContainerUsage {
 export interface ExecInput {
   readonly command: readonly string[];
   readonly user?: string;
-  /** Defaults to the container's own. */
+  /** Defaults to the container's own working directory. */
   readonly workingDir?: string;
   readonly privileged?: boolean;
   readonly environment?: Readonly<Record<string, string>>;

@@ -42,8 +42,8 @@ export interface DataMover {
   /** Whether a backup's `exclude` glob matches anything in the volume or folder that is not empty. */
   findMatch(location: DataLocation, glob: string, signal: AbortSignal): Promise<boolean>;
   /**
-   * Adds the paths that such globs match to `to`, in place of its own files of those names. It makes hard links where
-   * it can, and leaves `from` as it is, so it can be repeated.
+   * Copies the paths of `from` that a backup's `exclude` globs match into `to`, replacing files of the same names. It
+   * makes hard links where it can, and leaves `from` as it is, so it can be repeated.
    */
   copyMatches(from: DataLocation, to: DataLocation, globs: readonly string[], signal: AbortSignal): Promise<void>;
 }

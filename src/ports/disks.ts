@@ -3,7 +3,7 @@ import type { DiskSpace } from '../core/disk-space.ts';
 
 export interface WatchedDisk {
   readonly kind: 'state' | 'store' | 'replica' | 'restic' | 'docker';
-  /** The replica or the node. Empty for the other kinds. */
+  /** The name of the replica, or of the node for `docker`. Empty for the other kinds. */
   readonly name: string;
   /** Returns null for a store without a limit, such as S3. */
   measure(): Promise<DiskSpace | null>;
@@ -22,9 +22,9 @@ export interface EngineDisk extends Pick<WatchedDisk, 'measure'> {
 }
 
 export interface Disks {
-  /** The state directory comes first. */
+  /** All watched disks. That of the state directory comes first. */
   readonly all: readonly WatchedDisk[];
-  /** By node. */
+  /** The disk of each Docker engine, by node name. */
   readonly engines: ReadonlyMap<string, EngineDisk>;
   /** Whether writes to the state may be failing, so that the stored status may be out of date. */
   isStateFull(): boolean;

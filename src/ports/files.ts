@@ -57,7 +57,7 @@ export interface NumericUser {
 /** The source of a bind mount, relative to the project folder. It stays when its last tracked file is removed. */
 export interface WritablePath {
   readonly path: string;
-  /** Gets write access to the files and folders that are created at or below the path. */
+  /** The container's user, who gets write access to the files and folders that are created at or below the path. */
   readonly user: NumericUser | null;
   readonly createsFolder: boolean;
 }
@@ -89,7 +89,9 @@ export interface Files {
   conflicts(input: FilesInput): Promise<readonly FileConflict[]>;
   /** The files of `written` whose content is no longer git's. Owner and mode do not count. */
   changed(directory: string, written: Written): Promise<readonly ChangedFile[]>;
-  /** Returns the path of the copy, or null when `path` is not a readable regular file. */
+  /**
+   * Copies a file into the folder `saveTo`. Returns the copy's path, or null if `path` is not a readable regular file.
+   */
   saveCopy(directory: string, path: string, saveTo: string): Promise<string | null>;
   /** Renames an entry inside `directory`. Throws FILE_IN_THE_WAY when `to` exists. */
   move(directory: string, from: string, to: string): Promise<void>;

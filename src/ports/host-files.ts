@@ -57,7 +57,10 @@ export interface HostSides {
   readonly node: HostPaths;
 }
 
-/** The allowed directories are the controller's, except for an overlay on the node. Every other path is the node's. */
+/**
+ * The host files that one node's stacks use. Paths in `allowedDirectories` are on the controller's host, except for an
+ * overlay on the node. Every other path is on the node.
+ */
 export interface HostFiles extends HostPaths {
   /** A directory laid out like the repository, typically the old checkout. */
   readonly overlay: string | null;

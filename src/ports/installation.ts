@@ -10,17 +10,20 @@ export interface FileRoot {
   readonly path: string;
   /** Links may lead only into these folders, because a container may have made them. Default: anywhere. */
   readonly within?: readonly string[];
-  /** It is no omission if nothing is there. */
+  /** If the path does not exist, it is not reported as missing from the backup. */
   readonly isOptional?: true;
 }
 
 /** Encrypts and authenticates the controller's backups with its own keys. */
 export interface BackupSeal {
   sign(bytes: Uint8Array): string;
-  /** The signature of a stack's archive or of the status document does not count, although the key is the same. */
+  /**
+   * Verifies the signature of a controller backup. A signature for a stack's archive or for the status document is
+   * rejected, although the key is the same.
+   */
   isAuthentic(bytes: Uint8Array, signature: string): boolean;
   seal(text: string): Promise<Uint8Array>;
-  /** Throws ARCHIVE_KEY_WRONG. */
+  /** Decrypts a backup. Throws ARCHIVE_KEY_WRONG if it was encrypted to another key. */
   open(sealed: Uint8Array): Promise<string>;
 }
 
@@ -32,7 +35,7 @@ export interface BackupPlace {
   isOffHost(): Promise<boolean>;
 }
 
-/** A key of the state, or the prefix of a family if it ends in a slash. */
+/** Keys of the state database. An entry that ends in a slash selects all keys with that prefix. */
 export type StateKeys = readonly string[];
 
 export type KitLock = { readonly passphrase: string } | { readonly recipients: readonly string[] };
@@ -46,28 +49,34 @@ export interface Installation {
   readSettings(): Promise<{ readonly text: string; readonly config: Controller | null }>;
   /** Records that a controller starts with these settings, so that commands find them. */
   recordController(owner: string, listen: string | null): void;
-  /** Returns that controller's file, and the top-level keys that differ here. Null if it has recorded nothing. */
+  /**
+   * Compares this process's settings with those that the controller `owner` recorded at its start. Returns the path of
+   * its windlass.yaml and the top-level keys that differ, or null if it has recorded nothing.
+   */
   compareWithController(
     owner: string,
   ): { readonly settingsPath: string | null; readonly changed: readonly string[] } | null;
-  /** Selects from the environment of this process. */
+  /** Returns the environment variables of this process that a backup of the controller must include. */
   readVariables(config: Controller | null): Variables;
-  /** Creates the keys if needed. */
+  /** Returns the controller's age key and signing key, and creates them if needed. */
   readKeys(): Promise<{ readonly ageKey: string; readonly signingKey: string }>;
   resolveSecret(reference: string): Promise<string>;
   /** Returns a value that changes with the vault and the state, apart from its history, status and caches. */
   markState(ignored: StateKeys): string;
-  /** Never includes the ledger. */
+  /** Dumps the state database, without the `omitted` keys, and the vault. It never includes the ledger. */
   dumpState(omitted: StateKeys): { readonly state: DatabaseDump; readonly vault: DatabaseDump | null };
   /** Returns a value that changes with the files, without reading them. */
   markFiles(roots: readonly FileRoot[]): Promise<string>;
   readFiles(roots: readonly FileRoot[]): Promise<SavedFiles>;
   exists(path: string): Promise<boolean>;
-  /** Returns null unless files there would vanish with a container or a reboot. */
+  /** Tells why files at the path would vanish with a container or a reboot, or returns null if they would not. */
   findVolatility(path: string): Promise<Volatility | null>;
-  /** Throws PATH_NOT_DURABLE. */
+  /** Throws PATH_NOT_DURABLE if files at the path would vanish with a container or a reboot. */
   assertDurable(path: string): Promise<void>;
-  /** The main store comes first. The same ID always gives the same objects. */
+  /**
+   * Opens the folder of a controller's backups in each store, the main store first. The same controller ID always gives
+   * the same objects.
+   */
   openPlaces(controller: string): readonly BackupPlace[];
   /** Encrypts the text, and creates or replaces the file atomically. */
   writeKit(path: string, text: string, lock: KitLock): Promise<void>;

@@ -53,7 +53,7 @@ export interface JobInput {
   readonly links?: readonly JobLink[];
   /** The mounts, in Compose's short syntax. */
   readonly volumes: readonly string[] | null;
-  /** They are copied in this order, also into the job's volumes. */
+  /** The files to copy into the container, in this order. They may also go into the job's volumes. */
   readonly files?: readonly JobFile[];
   /**
    * Set for a second instance of a server. It gets its service's `init` and limits, and the kernel kills it before the

@@ -26,7 +26,7 @@ export type ClaimResult =
   /** Nothing was written. */
   | { readonly kind: 'refused'; readonly reason: 'request-claimed' | 'request-replayed' | 'nonce-replayed' };
 
-/** One raw object, as base64. */
+/** One signed git commit or tag that is evidence for a request, as base64. */
 export interface ReceiptStatement {
   readonly oid: string;
   readonly type: string;
@@ -67,8 +67,9 @@ export interface LedgerOrigin {
 
 export interface Ledger {
   /**
-   * Claims each ID, subject and nonce at most once, even across processes. The `claimed` snapshot and the open receipt
-   * are written in the same transaction, so that a crash cannot leave a claim without its evidence.
+   * Claims a request for execution. Each request ID, file digest and nonce can be claimed only once, even across
+   * processes. The `claimed` snapshot and the open receipt are written in the same transaction, so that a crash cannot
+   * leave a claim without its evidence.
    */
   claim(claim: Claim, snapshot: RequestSnapshot, receipt: Receipt): ClaimResult;
   findClaim(id: string): Claim | null;
@@ -104,7 +105,8 @@ export interface Ledger {
 
   effectivePolicy(): StoredPolicy | null;
   /**
-   * Under the same anchor, throws a plain Error for a lower version, or for the same version with different content.
+   * Stores the policy in effect. Under the same anchor, throws a plain Error for a lower version, or for the same
+   * version with different content.
    */
   putEffectivePolicy(memory: StoredPolicy): void;
 
@@ -112,8 +114,8 @@ export interface Ledger {
   /** Lists the snapshots, sorted by request ID. */
   snapshots(): readonly RequestSnapshot[];
   /**
-   * A final state also closes the receipt. Throws a plain Error for an invalid state transition, and for a claimed
-   * state that did not come from `claim`.
+   * Stores a request's state. A final state also closes its receipt. Throws a plain Error for an invalid state
+   * transition, and for a claimed state that did not come from `claim`.
    */
   putSnapshot(snapshot: RequestSnapshot): void;
   /** Deletes the snapshot of a request that is still `observed` or `verifying`. Snapshots in other states are kept. */

@@ -1,4 +1,5 @@
-// The connection to a node's engine, for the commands that must work even while that engine is refused.
+// The connection to a node's engine, for the commands that must work even while Windlass refuses that engine because it
+// is not the recorded one.
 
 export interface EngineIdentity {
   /** Empty if the engine has no lasting ID. */
@@ -15,7 +16,7 @@ export interface NodeConnection {
   readonly address: string;
   /** False only for a `local` node that neither windlass.yaml nor --host mentions. */
   readonly isConfigured: boolean;
-  /** Whether other Swarm managers stand in for the engine. */
+  /** Whether other Swarm managers are configured that can manage the cluster in place of this engine. */
   readonly hasOtherManagers?: boolean;
   /** Whether the address is TCP without TLS. */
   readonly isUnencrypted: boolean;

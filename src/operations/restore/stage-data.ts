@@ -1,4 +1,4 @@
-// Writes and verifies the archived data next to the live data, and removes these copies again.
+// Stages a restore: writes and verifies the archived data next to the live data. Also removes staged data again.
 
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';

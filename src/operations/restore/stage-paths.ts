@@ -1,4 +1,5 @@
-// Stages one archived folder or file in the stack's tree. A symlink in the archive never leads a write or a mount away.
+// Extracts one archived folder or file to its staging path, beside the stack's live data. A symlink in the archive must
+// never redirect a write or a mount to another place.
 import { dirname, join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
@@ -30,7 +31,7 @@ export async function stagePath(
   const path = `${within}/${folder.to}`;
   if (!(await isDirect(deps, within, dirname(path))))
     throw new Fault('PAYLOAD_HOSTILE', `cannot restore ${folder.path}: the archive has a symlink above it`);
-  // Remove the leftovers of an earlier attempt. Nothing else writes to a generation before it is mounted.
+  // Remove the leftovers of an earlier attempt. Nothing else writes to a staging path before it is mounted.
   await removeDataFolder(deps, path, signal);
   await deps.files.ensureFolder(dirname(path));
   if (file === undefined) {
@@ -53,7 +54,7 @@ async function isDirect(deps: Dependencies, root: string, path: string): Promise
   return (await findTarget(deps, path)) === (await resolveRealPath(deps, root)) + path.slice(root.length);
 }
 
-/** Returns null behind a dangling link. */
+/** Resolves the symlinks in `path`. Returns null if the path leads through a dangling link. */
 const findTarget = (deps: Dependencies, path: string): Promise<string | null> =>
   resolveRealPath(deps, path).catch((error: unknown) =>
     error instanceof Fault && error.code === 'OVERLAY_UNAVAILABLE' ? null : Promise.reject(error),
@@ -76,7 +77,8 @@ export async function removeEscapingLinks(journal: RestoreJournal, signal: Abort
       for (const name of inside.split('/')) {
         prefix = join(prefix, name);
         const path = join(staged, prefix);
-        // Without root, a service's folder may be closed. Only a copy must be kept from the original's data.
+        // Without root, a service's folder may be unreadable. That is an error only for a restore under another stack's
+        // name, where an unchecked link could lead to the original stack's data.
         const target = await findTarget(deps, path).catch((error: unknown) =>
           live === null ? Promise.reject(error) : path,
         );

@@ -10,7 +10,7 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 
 export interface TransferHookOptions {
-  /** The ID of the request, which ends the post phase if it fails. */
+  /** The ID of the request. If the request fails, the post phase that is still owed is ended under this ID. */
   readonly id: string;
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
@@ -19,7 +19,10 @@ export interface TransferHookOptions {
   readonly completedPhases: CompletedPhases;
 }
 
-/** Skips the hooks of a stack that is not deployed. Stops at the first failed phase and throws its Fault. */
+/**
+ * Runs `work` between the pre and post hooks, and skips the hooks of a stack that is not deployed. Stops at the first
+ * failed phase and throws its Fault.
+ */
 export async function withTransferHooks<T>(
   ctx: OperationContext,
   operation: 'recover' | 'clone' | 'move',

@@ -138,8 +138,8 @@ export const describeSecretCopies = (
   );
 
 /**
- * Returns a read-only view of the vault with the writes applied. Planned values get unique marks, so they count as
- * changed.
+ * Returns a read-only view of the vault with the writes applied. Each planned value gets a unique version mark, so that
+ * it counts as changed.
  */
 export function previewVault(vault: Vault, writes: readonly VaultWrite[], clock: Clock): Vault {
   const findPlanned = (key: string, scope: Scope, isShared: boolean) =>

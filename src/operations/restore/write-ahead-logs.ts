@@ -21,8 +21,8 @@ import { getFolderHost } from './swarm/folder-nodes.ts';
 import { findVolumeNode } from './swarm/restore-context.ts';
 
 /**
- * Moves each server's log forward in the restored data, before that goes live. A failure is reported, but does not keep
- * the data from coming back.
+ * Advances the position of each PostgreSQL server's write-ahead log in the restored data, before that data goes live. A
+ * failure is reported, but does not fail the restore.
  */
 export async function advanceRestoredLogs(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;

@@ -51,8 +51,9 @@ export async function writeArchived(
 const needsRestic = (error: unknown): error is Fault => error instanceof Fault && error.data['needsRestic'] === true;
 
 /**
- * Serves a node that cannot run restic, such as one with another CPU. The snapshot is restored into a temporary volume on
- * the node that it came from, or else on this host, and sent on as a tar. `restic dump` would lose hard links and pipes.
+ * Restores a restic snapshot to a node that cannot run restic, such as one with another CPU. The snapshot is restored
+ * into a temporary volume on the node that it came from, or else on this host, and sent on as a tar. `restic dump`
+ * would lose hard links and pipes.
  */
 async function writeThroughOtherNode(
   journal: RestoreJournal,

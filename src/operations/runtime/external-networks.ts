@@ -9,7 +9,9 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
-/** Docker picks a subnet for these drivers, and does not record whether the operator chose it. */
+/**
+ * The network drivers for which Docker can pick a subnet. It does not record whether the operator chose one instead.
+ */
 const AUTOMATIC_SUBNET = /^(?:bridge|overlay)$/;
 
 export function recordExternalNetworks({ state, store }: Dependencies, { name, index }: EvaluatedStack): void {

@@ -4,7 +4,10 @@ import type { Dependencies } from '../dependencies.ts';
 
 const MAX_LENGTH = 1_000;
 
-/** The caller must have resolved the stack in this process, so that its secrets are known. The end of a long text is kept. */
+/**
+ * Returns the redacted output of the container's health check, or the end of a long one. The caller must have resolved
+ * the stack in this process, so that its secrets are known.
+ */
 export function formatHealthCheck(
   { redact }: Pick<Dependencies, 'redact'>,
   { detail }: ObservedContainer,

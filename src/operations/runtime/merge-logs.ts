@@ -2,7 +2,7 @@
 import type { LogLine, LogOptions } from '../../ports/container-engine.ts';
 import type { LogRequest } from './control-types.ts';
 
-/** The most lines that are caught up on when the following of a log begins. */
+/** When following begins, at most this many lines are read that the container wrote since its past lines were shown. */
 const CATCH_UP_LINES = 10_000;
 
 export interface LogSource {
@@ -19,7 +19,10 @@ export class LogMerger {
     this.#request = request;
   }
 
-  /** Holds one line of each source in memory. A source's own order is kept, even if its clock went back. */
+  /**
+   * Prints the past lines of all containers in time order, with only one line of each in memory. A container's own
+   * order is kept, even if its clock went back.
+   */
   async readPast(sources: readonly LogSource[]): Promise<void> {
     const { tail, sinceMs, onLine } = this.#request;
     const ended = new AbortController();
@@ -48,7 +51,9 @@ export class LogMerger {
     }
   }
 
-  /** Continues after the source's past lines. A source that `isNew` had none, and is shown from its start. */
+  /**
+   * Prints a container's lines from where `readPast` stopped. With `isNew`, it had no past lines and is shown in full.
+   */
   async follow({ name, read }: LogSource, { signal, isNew = false, follow = true }: FollowOptions): Promise<void> {
     const { tail, onLine } = this.#request;
     let shownUntil = this.#shownUntil.get(name);

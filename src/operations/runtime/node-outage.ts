@@ -7,7 +7,10 @@ import type { OperationContext } from '../context.ts';
 const PROBE_TIMEOUT_MS = 15_000;
 /** How long a caller waits for a node whose last probe failed. That probe continues, and the next caller gets its result. */
 const RECHECK_WAIT_MS = 500;
-/** A short outage can be over before the work that it broke has cleaned up and reported its failure. */
+/**
+ * For this long after an outage of a node, a failure is put down to that outage. A short outage can be over before the
+ * work that it broke has cleaned up and reported its failure.
+ */
 const RECENT_OUTAGE_MS = 30_000;
 
 const lastOutages = new WeakMap<OperationContext, Fault>();
@@ -42,7 +45,7 @@ export async function findNodeOutage(ctx: OperationContext, stacks: readonly str
   return outages.find((outage) => outage !== null) ?? null;
 }
 
-/** These faults end an attempt, not the operation. */
+/** The error codes that only interrupt an operation, which is then resumed instead of failed. */
 const INTERRUPTIONS: ReadonlySet<string> = new Set(['CANCELLED', ...ENGINE_UNAVAILABLE_CODES, 'LOCK_HELD']);
 
 /**

@@ -1,4 +1,4 @@
-// A node: one Docker engine with its ports, its shared observer and its runtimes.
+// A node: one Docker engine, with the adapters that reach it, its shared observer, and its Compose and Swarm runtimes.
 import { Fault } from '../../core/fault.ts';
 import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
 import type { NodePorts } from '../../ports/node.ts';

@@ -36,7 +36,7 @@ export function locateSwarmVolumes(
   return new Map(owned.map(({ name }) => [name, [...new Set(findHosts(name))].sort()]));
 }
 
-/** Call this before anything is removed. */
+/** Records the volumes that the stack's uninstall will leave behind. Call it before anything is removed. */
 export function recordOrphanedVolumes({ state, clock }: Dependencies, applied: Applied, observed: Observed): void {
   const { stack, project } = applied;
   const { orphaned } = state.volume;

@@ -7,7 +7,10 @@ import { findNodeContext } from './swarm/cluster-nodes.ts';
 
 export interface RunningContainer {
   readonly id: string;
-  /** Returns the context of the container's node. `subject` completes an error about that node, as in "runs service web". */
+  /**
+   * Returns the context of the container's node. If that node is unknown or unreachable, the error starts with "Swarm
+   * node HOST SUBJECT", where `subject` is a phrase such as "runs service web".
+   */
   findContext(subject: string): Promise<OperationContext>;
 }
 

@@ -20,6 +20,6 @@ const CONTROLS: Readonly<Record<RuntimeKind, StackControl>> = {
   swarm: { changeRunState: changeSwarmRunState, readLogs: readSwarmLogs },
 };
 
-/** Selects by the runtime that the stack was deployed with, whatever git declares now. */
+/** Returns the commands for the runtime that the stack was deployed with, whatever git declares now. */
 export const getStackControl = (ctx: OperationContext, stack: string): StackControl =>
   CONTROLS[findInInventory(ctx.deps, stack)?.runtime ?? DEFAULT_RUNTIME];

@@ -10,9 +10,12 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** A commit that arrives during a deploy, and ends its waits. */
 export interface NewerCommit {
-  /** Aborts once there is one. */
+  /** Aborts once a newer commit has arrived. */
   readonly signal: AbortSignal;
-  /** Whether it corrects this running one-shot. Otherwise that must finish first, and the status says so. */
+  /**
+   * Whether the newer commit corrects this running one-shot, which then need not finish. Otherwise the one-shot must
+   * finish first, and the stack's status says so.
+   */
   endsOneShot(service: string, container: string): Promise<boolean>;
 }
 
@@ -33,7 +36,7 @@ export interface ScaledService {
 /** A service that is missing, stopped, unhealthy or crashing is down. One working replica is enough. */
 export type Availability = 'working' | 'starting' | 'down';
 
-/** The caller holds the stack's lease, runs its hooks and records the result. */
+/** Deploys stacks on Compose or on Swarm. The caller holds the stack's lease, runs its hooks and records the result. */
 export interface StackRuntime {
   /** Whether containers mount the revision's files from the node, so that a deploy must write them there. */
   readonly usesProjectFolder: boolean;
@@ -49,9 +52,12 @@ export interface StackRuntime {
   hasOwnerCorrections(stack: EvaluatedStack): boolean;
   /** Makes the changes in the stack's diff. It does not wait for the stack to settle. */
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
-  /** Judges a service in whichever version it runs. It does not call the engine. */
+  /** Tells whether a service is available, in whichever version it runs. It does not call the engine. */
   assessService(stack: EvaluatedStack, service: string): Availability;
-  /** Makes one service's changes ahead of the others, after stopping its predecessors. It does not wait for its health. */
+  /**
+   * Makes one service's changes ahead of the others, after stopping the services whose data or ports it takes over. It
+   * does not wait for the service to be healthy.
+   */
   startService(stack: EvaluatedStack, service: string, ctx: RunContext): Promise<void>;
   /** Lists the services whose present version the diff replaces or removes. */
   listReplacedServices(stack: EvaluatedStack): readonly string[];

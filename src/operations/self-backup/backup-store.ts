@@ -1,4 +1,5 @@
-// Lists, reads and writes the controller's backups in one store. Whatever its key did not sign does not exist here.
+// Lists, reads and writes the controller's own backups in one store. It ignores every entry that the controller's key
+// did not sign.
 import { toStream } from '../../core/async/to-stream.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { type ControllerBackup, parseBackup } from '../../core/self-backup/contents.ts';
@@ -18,7 +19,7 @@ export const describeStore = (replica: string | undefined): string =>
 
 export class BackupStore {
   readonly place: BackupPlace;
-  /** For messages, and the ID of its record in the state. */
+  /** The store's name in messages. It is also the ID of the store's record in the state database. */
   readonly name: string;
   readonly #seal: BackupSeal;
   readonly #controller: string;
@@ -34,7 +35,10 @@ export class BackupStore {
     this.#controller = controller;
   }
 
-  /** Lists the backups and probes, highest rank first. */
+  /**
+   * Lists the entries, newest first, by generation and then time. They are backups, or probes: entries without content,
+   * with which a bootstrap asks a running controller for a sign of life.
+   */
   async list(): Promise<readonly BackupEntry[]> {
     const known = new Map<string, BackupEntry>();
     const unusable: string[] = [];
@@ -55,14 +59,16 @@ export class BackupStore {
     return parseEntry(this.#controller, stored.bytes);
   }
 
-  /** The store checks the content against the signed digest. */
+  /** Reads and decrypts a backup. The store checks its content against the signed digest. */
   async read({ blob }: BackupEntry, signal: AbortSignal): Promise<ControllerBackup> {
     if (blob === null) throw new Error('a probe has no content');
     const sealed = await readArchiveBlob(this.place.store, blob.digest, blob.sizeBytes, signal);
     return parseBackup(await this.#seal.open(sealed));
   }
 
-  /** Without `sealed`, it stores a probe. */
+  /**
+   * Stores an encrypted backup. Without `sealed`, it stores an empty entry that asks the controller for a sign of life.
+   */
   async put(rank: Rank, sealed: Uint8Array | null, signal: AbortSignal): Promise<BackupEntry> {
     const { store } = this.place;
     const blob = sealed && (await store.putBlob(toStream(sealed), signal));
@@ -76,7 +82,7 @@ export class BackupStore {
     }
   }
 
-  /** Call it after `list` and `put`. */
+  /** Removes the expired and the damaged backups. Call it after `list` and `put`, which collect the entries. */
   async prune(): Promise<void> {
     const expired = selectExpired([...this.#known.values()].sort((a, b) => compareRanks(b, a)));
     if (expired.length === 0) return;

@@ -1,5 +1,5 @@
-// Compares the restored records with what the nodes still have. A stack that is gone loses its records, and is held
-// first if it had data. Every step can be repeated.
+// After `windlass bootstrap` has restored a lost controller, compares its records with what the nodes still have. A
+// stack that is gone loses its records, and is held first if it had data. Every step can be repeated.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -59,7 +59,10 @@ export function abandonRequests(deps: Dependencies): void {
   }
 }
 
-/** Throws the node's Fault if it cannot be checked. Its stacks then keep their records. */
+/**
+ * Forgets the stacks that the node no longer has. Throws if the node cannot be checked, and its stacks then keep their
+ * records.
+ */
 export async function checkNode(parent: OperationContext, node: string, check: NodeCheck): Promise<void> {
   const ctx = parent.forNode(node);
   const { deps } = ctx;
@@ -75,12 +78,13 @@ export async function checkNode(parent: OperationContext, node: string, check: N
     );
   const cluster = clusters.get(node)?.id;
   const isOnSwarm = (stack: string): boolean => findInInventory(deps, stack)?.runtime === 'swarm';
-  // Without a quorum, or from outside the cluster, nothing shows that its services are gone.
+  // Assume the same cluster if it has no quorum, or if the engine is outside it while other managers are configured. In
+  // both cases nothing shows that the cluster's services are gone.
   const isSameCluster =
     engine.clusterId === '' ||
     (engine.clusterId === undefined ? connection.hasOtherManagers : engine.clusterId === cluster);
   const index = isSameEngine ? await ctx.observer.observe('known') : null;
-  // A controller that runs by now may be deploying a stack.
+  // On the same engine, skip a locked stack, because a controller that has started by now may be deploying it.
   for (const stack of check.stacks.filter((name) => !isSameEngine || !isLocked(deps, name))) {
     const isKept = isOnSwarm(stack) ? isSameCluster : index !== null && (await isStillThere(deps, stack, index, check));
     if (!isKept) forgetStack(deps, stack, check.archives.get(stack));
@@ -91,18 +95,21 @@ export async function checkNode(parent: OperationContext, node: string, check: N
   if (isSameEngine) return;
   for (const records of Object.values(deps.state.volume))
     for (const key of records.ids()) if ((/^@([^/]+)\//.exec(key)?.[1] ?? 'local') === node) records.delete(key);
-  // This comes last, because until then the engine is refused, and nothing can be deployed on it.
+  // Record the new engine last, because until then Windlass refuses that engine, so nothing can be deployed on it.
   recordEngine(deps, node, engine);
 }
 
-/** Holds the stacks of a silent node that nothing would protect if it came back empty. */
+/**
+ * For a node that could not be checked, holds the stacks that would otherwise be deployed without their data if the
+ * node came back empty.
+ */
 export function guardUncheckedNode(deps: Dependencies, node: string, { stacks, archives }: NodeCheck): void {
   const isEngineKnown = deps.state.controller.engines.get(node) !== null;
   for (const stack of stacks)
     if (!(isEngineKnown && findInInventory(deps, stack))) holdForData(deps, stack, archives.get(stack));
 }
 
-/** Lists where the stack's services write. A single file from git is configuration. */
+/** Lists where the stack's services write. A mounted single file from git is configuration, and is left out. */
 function listData({ state, store }: Dependencies, { stack, desired }: Applied, stateDir: string): readonly Location[] {
   const written = store.written(stack);
   const isFromGit = (location: Location): boolean =>
@@ -129,13 +136,16 @@ async function isStillThere(
   const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
   for (const path of data.flatMap((location) => getHostPath(location) ?? [])) {
     const isLeftBehind = formerStateDir !== deps.settings.stateDir && isWithin(path, getStacksDir(formerStateDir));
-    // What cannot be read is not gone.
+    // Only a path that is known to be missing counts as lost. One that cannot be read does not.
     if (isLeftBehind || (await host.stat(path).catch(() => undefined)) === null) return false;
   }
   return true;
 }
 
-/** Call it before the nodes are checked. `earlier` is the result for a host that was lost before its recovery. */
+/**
+ * Lists the stacks that are held on a restored archive. Call it before the nodes are checked. `earlier` is this
+ * function's result on a host that was lost in turn, and those stacks count while they still await recovery.
+ */
 export const listHeldStacks = ({ store }: Dependencies, earlier: readonly string[]): readonly string[] =>
   [...store.allHolds()].flatMap(([stack, holds]) =>
     holds.some(isRestoredHold) || (earlier.includes(stack) && holds.some(isUnrestoredHold)) ? stack : [],
@@ -160,7 +170,8 @@ function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive |
     (hold) => hold.kind === 'held' && ![isUnrestoredHold, isMovedHold, isRestoredHold].some((is) => is(hold)),
   );
   if (needsRecovery && !(applied && isTemporaryStack(state, applied))) {
-    // A stack has one such hold, and the recovery ends it. It must not also end the operator's reason to stay off git.
+    // A stack has only one hold of the kind `held`, and the recovery ends it. Turn an earlier one into a suspension, so
+    // that the recovery does not also end the operator's reason to stay off git.
     if (earlier && !holds.some(({ kind }) => kind === 'suspended')) {
       const reason = `it was held when its host was lost: ${earlier.reason}`;
       store.putHold(stack, { kind: 'suspended', reason, sinceMs: earlier.sinceMs, untilMs: 0, service: '' });
@@ -168,7 +179,8 @@ function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive |
     holdForData(deps, stack, archive);
   }
   if (applied === null) return;
-  // A stack that only reads from the overlay keeps its pins, so that it waits for the stack whose data it reads.
+  // A stack that only reads from the overlay keeps its record of the overlay paths that existed (its pins), so that it
+  // waits for the stack whose data it reads.
   if (needsRecovery) state.stack.overlayPins.delete(stack);
   else if (applied.desired.overlay)
     state.stack.overlayPins.put(

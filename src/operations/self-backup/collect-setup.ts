@@ -16,7 +16,7 @@ import { isInNodeOverlay } from '../overlay/paths.ts';
 
 export type BackupDependencies = Dependencies & { readonly installation: Installation; readonly envelope: Envelope };
 
-/** False for simulated dependencies. */
+/** Whether the controller can back itself up, which it cannot with simulated dependencies. */
 export const canBackUp = (deps: Dependencies): deps is BackupDependencies =>
   deps.installation !== undefined && deps.envelope !== undefined;
 
@@ -26,8 +26,8 @@ export async function readRecordedVariables({ state, envelope }: BackupDependenc
 }
 
 /**
- * A command in a shell lacks the service's variables, so backups take them from the state. Only the running controller
- * knows them all, and may replace them.
+ * Stores the controller's environment variables in the state, encrypted. Backups take them from there, because a
+ * command in a shell lacks the service's variables. Only the running controller knows them all, and may `replace` them.
  */
 export async function recordVariables(deps: BackupDependencies, mode: 'replace' | 'add'): Promise<void> {
   const { installation, envelope, state } = deps;
@@ -65,14 +65,15 @@ export async function listStackRoots(deps: BackupDependencies, config: Controlle
   const inUse = [...inputs, ...mounts.filter((path) => !isData(path))].filter((path) =>
     within.some((folder) => isWithin(path, folder)),
   );
-  // A stack that waits for its data, or runs from an archive, does not name its files, but needs them again later.
+  // Keep the paths of earlier backups too. A stack that waits for its data, or runs from an archive, does not name its
+  // host files, but needs them again later.
   const earlier: string[] = [];
   for (const path of state.controller.savedPaths.get() ?? [])
     if (!inUse.includes(path) && !written.some((other) => isWithin(other, path)) && (await installation.exists(path)))
       earlier.push(path);
   const paths = [...new Set([...inUse, ...earlier])];
   state.controller.savedPaths.put(paths.toSorted());
-  // Mounted folders come last, so that they cannot crowd out an env file.
+  // Mounted folders come last, so that they cannot use up the backup's size limit before an env file is saved.
   const ordered = paths.toSorted((a, b) => Number(mounts.includes(a)) - Number(mounts.includes(b)) || (a < b ? -1 : 1));
   return [...secrets, ...ordered].map((path) => ({ path, within }));
 }

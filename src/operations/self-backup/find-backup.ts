@@ -7,7 +7,9 @@ import type { Clock } from '../../ports/clock.ts';
 import type { BackupStore } from './backup-store.ts';
 import { REFRESH_MS } from './self-backup.ts';
 
-/** The time that a controller gets, after it has seen a probe, to write its answer. */
+/**
+ * The time that a running controller gets to write a backup, once it has seen the probe that asks for a sign of life.
+ */
 const ANSWER_MS = 15_000;
 const POLL_MS = 2_000;
 
@@ -15,7 +17,9 @@ export interface FoundBackup {
   readonly backup: ControllerBackup;
   readonly entry: BackupEntry;
   readonly store: string;
-  /** The highest generation in any store, which may be that of an unreadable backup. */
+  /**
+   * The highest generation in any store, perhaps that of an unreadable backup. Each bootstrap starts a new generation.
+   */
   readonly generation: number;
   /** What stood in the way of a possibly newer backup. */
   readonly problems: readonly string[];
@@ -85,7 +89,7 @@ export async function assertControllerGone(
   return newest;
 }
 
-/** Asks for a backup by storing a probe, and returns whether one arrives. */
+/** Stores a probe, an empty entry to which a running controller responds with a backup. Returns whether one arrives. */
 async function probe(
   stores: readonly BackupStore[],
   found: FoundBackup,

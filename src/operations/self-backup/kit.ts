@@ -37,11 +37,14 @@ export async function collectKit(deps: BackupDependencies, record: SelfBackupRec
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [`$${name}`, value])),
     ...secrets,
   };
-  // The key keeps a reader of the state from testing guesses of a password.
+  // The digests are keyed with the age key, so that a reader of the state cannot test guesses of a password.
   const digest = (value: string): string => createHmac('sha256', kit.ageKey).update(value).digest('hex');
   return { kit, digests: Object.fromEntries(Object.entries(parts).map(([name, value]) => [name, digest(value)])) };
 }
 
-/** A variable or file that the kit lacks is in the backups. If a store needs it, the settings have changed too. */
+/**
+ * Lists the parts of the kit that have changed since it was written. A new variable or file does not count, because the
+ * controller's backups have it. If a store needs it, the settings have changed too.
+ */
 export const listChangedParts = (kit: KitRecord, now: KitRecord['digests']): readonly string[] =>
   Object.keys(now).filter((name) => Object.hasOwn(kit.digests, name) && kit.digests[name] !== now[name]);

@@ -24,7 +24,9 @@ type ListedBackup = Extract<ArchiveStoreEntry, { kind: 'archive' }> & {
   readonly replica: string | undefined;
 };
 
-/** An archive that a store could not show is a warning, because an older one takes its place. */
+/**
+ * Returns each stack's latest archive. An unreadable archive or store causes a warning, as an older archive is used.
+ */
 export async function findLatestArchives(
   deps: Dependencies,
   warn: (line: string) => void,
@@ -46,7 +48,7 @@ export async function findLatestArchives(
     try {
       const listed = await (isFolder ? listFolder(deps, store, replica, warn) : store.list());
       const ids = listed.map(({ id }) => id);
-      // With this, the status document tells clones that the archives exist.
+      // Record the archives that only a replica has, so that the published status tells git clones that they exist.
       if (replica === undefined) mainIds = ids;
       else
         state.archive.replicaOnlyIds.put(
@@ -77,7 +79,10 @@ export async function findLatestArchives(
   return latest;
 }
 
-/** A folder that the lost host had on its own disks starts afresh, or no restore could read past it. */
+/**
+ * Lists a folder store. If the folder is gone, as it is if it was on the lost host's own disks, the store starts
+ * afresh. Otherwise its error would keep every restore from reading the other stores.
+ */
 async function listFolder(
   { state, archives, settings }: Dependencies,
   store: ArchiveStore,

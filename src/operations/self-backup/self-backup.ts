@@ -63,7 +63,10 @@ export const createReplacedFault = (atMs: number): Fault =>
     `another controller has taken the place of this one: \`windlass bootstrap\` restored it at ${new Date(atMs).toISOString()}`,
   );
 
-/** Says why this process must not back the controller up, or returns null. It would lack the stores and credentials. */
+/**
+ * Says why this process must not back the controller up, or returns null. With another windlass.yaml or working
+ * directory than the kit was written with, it would lack the stores and credentials.
+ */
 export function findOtherSettings({ installation }: BackupDependencies, record: SelfBackupRecord): string | null {
   const { settingsPath, workDir } = installation.layout;
   if (settingsPath !== record.settingsPath)
@@ -77,7 +80,7 @@ export class SelfBackup {
   readonly #deps: BackupDependencies;
   readonly #running: RunningController | null;
   #survey: Survey | null = null;
-  /** Stores that are written at the same time share one. */
+  /** The encrypted backups in progress. Stores that are written at the same time share one backup. */
   readonly #snapshots = new WeakMap<Survey, Promise<Snapshot>>();
 
   constructor(deps: BackupDependencies, controller: string, running: RunningController | null) {
@@ -123,7 +126,10 @@ export class SelfBackup {
     throw createReplacedFault(replacedAtMs);
   }
 
-  /** A store's failure is recorded and returned. Throws CONTROLLER_REPLACED, and whatever follows an abort. */
+  /**
+   * Backs the controller up to one store. A failure is recorded and returned, except for CONTROLLER_REPLACED and errors
+   * after an abort, which are thrown.
+   */
   async copyTo(store: BackupStore, signal: AbortSignal): Promise<CopyResult> {
     const { state, clock, redact } = this.#deps;
     try {
@@ -133,7 +139,7 @@ export class SelfBackup {
       const snapshot = this.#snapshots.get(survey) ?? this.#createSnapshot(survey, store, entries, signal);
       this.#snapshots.set(survey, snapshot);
       const { sealed, omitted } = await snapshot.finally(() => this.#snapshots.delete(survey));
-      // The clock may have been set back.
+      // Date the backup after all earlier ones, even if the clock has been set back.
       const madeAtMs = Math.max(Math.floor(clock.nowMs()), ...entries.map((entry) => entry.madeAtMs + 1));
       await store.put({ generation: state.controller.selfBackup.get()?.generation ?? 0, madeAtMs }, sealed, signal);
       const pruned = await store.prune().then(
@@ -169,7 +175,10 @@ export class SelfBackup {
     return publishEvent(this.#deps, { stack: FLEET, level, reason, message, revision: '' });
   }
 
-  /** Only the outer store can tell that its disk is not mounted. */
+  /**
+   * Reads from the archive store that contains the controller's backups, because only that store can tell that its disk
+   * is not mounted.
+   */
   async #assertOuterStore({ place: { replica } }: BackupStore): Promise<void> {
     const { archives } = this.#deps;
     const outer =

@@ -26,7 +26,10 @@ export async function decodeEnvFile(
   return (await decryptOrBlock(resolution, { name, bytes, encryption }, 'env')) ?? withPlaceholders(name, bytes);
 }
 
-/** The names in a dotenv file are readable without the key, so the blocked stack can still be rendered and validated. */
+/**
+ * Replaces each encrypted value of a dotenv file with a placeholder. The names are readable without the key, so a stack
+ * whose file cannot be decrypted can still be rendered and validated.
+ */
 function withPlaceholders(name: string, bytes: Uint8Array): Uint8Array {
   if (detectSopsFormat(name, bytes) !== 'dotenv') return new Uint8Array();
   const variables = Buffer.from(bytes)
@@ -35,7 +38,7 @@ function withPlaceholders(name: string, bytes: Uint8Array): Uint8Array {
   return Buffer.from(variables.replace(/=ENC\[AES256_GCM,.*/g, '=unknown-encrypted-value'));
 }
 
-/** Returns null after blocking the stack. */
+/** Returns the plaintext. If the file cannot be decrypted, it blocks the stack with a diagnostic and returns null. */
 export async function decryptOrBlock(
   resolution: Resolution,
   { name, bytes, encryption }: EncryptedFile,

@@ -25,7 +25,7 @@ const MAX_SEARCHED_BYTES = 256 * 1024;
 /** Matches the files of PostgreSQL's tables, of which even an empty server has about a thousand. */
 const TABLE_FILE = /(?:^|\/)(?:base\/\d+|global)\/\d+(?:_[a-z]+)?(?:\.\d+)?$/;
 
-/** Reads that are made together cost a node one round trip. */
+/** How many files are read from a remote node at once. Concurrent reads share one round trip. */
 const NODE_CONCURRENCY = 100;
 
 /** `isData` marks a mount whose untracked files are never decrypted, because a container can write them. */
@@ -67,7 +67,8 @@ async function findOnHost(resolution: Resolution, source: string, isData: boolea
   const deployed = store.applied(resolution.stack.name)?.desired.decrypted ?? [];
   const found: MountedCiphertext[] = [];
   const isOnNode = isInNodeOverlay(hostFiles, source);
-  // The search would only lead to an error, and is not worth fetching a database from a node at every resolve.
+  // Do not search a writable data folder on a remote node. Finding an encrypted file there would only lead to an error,
+  // which is not worth fetching a database from the node at every resolve.
   const files = await listHostFiles(resolution, source, isOnNode && isData ? 1 : MAX_SEARCHED_ENTRIES);
   await forEachConcurrently([...files], isOnNode ? NODE_CONCURRENCY : 1, async ([subpath, executable]) => {
     const name = join(source, subpath);
@@ -78,7 +79,7 @@ async function findOnHost(resolution: Resolution, source: string, isData: boolea
       const encryption = detectEncryption(name, bytes);
       if (encryption === null) return;
       resolution.fingerprints.set(name, stat.fingerprint);
-      // The old checkout also holds copies of tracked files.
+      // The overlay also holds copies of tracked files, so recognize those by their git blob ID.
       const blobId = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
       const oid = resolution.stack.files.some((file) => file.oid === blobId) ? blobId : null;
       found.push({ name, bytes, encryption, subpath, oid, executable });
@@ -89,7 +90,7 @@ async function findOnHost(resolution: Resolution, source: string, isData: boolea
   return found.sort((a, b) => (a.subpath < b.subpath ? -1 : 1));
 }
 
-/** Subpath → whether it is executable. */
+/** Lists the files to check below `source`, as a map from the relative path to whether the file is executable. */
 async function listHostFiles(
   { deps, stack }: Resolution,
   source: string,
@@ -122,6 +123,9 @@ async function listHostFiles(
 const isInaccessible = (error: unknown): boolean =>
   error instanceof Fault && (error.code === 'HOST_FILE_REFUSED' || error.code === 'HOST_FILE_UNREADABLE');
 
-/** A mounted folder may hold documents that quote SOPS values, or vaults for the Ansible that runs in the container. */
+/**
+ * Whether Windlass must decrypt the file. Inside a mounted folder, only SOPS files and tracked git-crypt files count:
+ * it may also hold documents that quote SOPS values, or vaults for an Ansible that runs in the container.
+ */
 export const needsDecryption = ({ encryption, subpath, oid }: MountedCiphertext): boolean =>
   subpath === '' || encryption === 'sops' || (encryption === 'git-crypt' && oid !== null);

@@ -23,7 +23,10 @@ import { digestCiphertext, getDecryptedDir } from './plaintext.ts';
 
 type Section = 'secrets' | 'configs';
 
-/** The stage runs twice. Only the first model has the declared sources: the second has the folders that a restore created. */
+/**
+ * The mounts to decrypt, kept from the first of this stage's two runs in a resolve. Only the first Compose model has
+ * the declared mount sources: the second has the folders that a restore created.
+ */
 const plans = new WeakMap<Resolution, DecryptedMounts>();
 
 export async function mountDecryptedFiles(resolution: Resolution, model: string): Promise<string> {
@@ -98,7 +101,8 @@ class MountPlanner {
       for (const file of await findEncrypted(this.#resolution, source, isData)) {
         const target = file.subpath === '' ? declaredTarget : join(declaredTarget, file.subpath);
         if (deeperTargets.some((deeper) => pathWithin(deeper, target) !== null) || !needsDecryption(file)) continue;
-        // Otherwise a container could read any stack's secrets by copying their ciphertext into its data folder.
+        // Refuse an untracked encrypted file in a writable folder. Otherwise a container could read any stack's secrets
+        // by copying their ciphertext into its data folder.
         if (file.oid === null && file.subpath !== '' && isData)
           this.#block(
             file,
@@ -111,7 +115,10 @@ class MountPlanner {
     return binds;
   }
 
-  /** Covers the job's own `volumes`. What it inherits from its service is already rewritten in the model. */
+  /**
+   * Plans the decryption of a hook job's own `volumes`. The mounts that the job inherits from its service are already
+   * rewritten in the model.
+   */
   async #planJob(job: ContainerJob): Promise<void> {
     const { deps, stack, desiredFields } = this.#resolution;
     const layout = { ...desiredFields, projectDir: getProjectDir(deps.settings.stateDir, stack) };
@@ -148,7 +155,7 @@ class MountPlanner {
     }
   }
 
-  /** Returns where the plaintext will be. */
+  /** Checks that the file can be decrypted, records it, and returns the path where its plaintext will be written. */
   async #add(mountSource: string, file: MountedCiphertext): Promise<string> {
     const { deps, stack, treeDir, hostFiles } = this.#resolution;
     const { name, bytes, oid, executable } = file;
@@ -156,7 +163,8 @@ class MountPlanner {
     const directory = getDecryptedDir(deps.settings.stateDir, stack.name);
     const path = join(directory, pathWithin(treeDir, source) ?? source);
     if (!this.#files.has(path)) await decryptOrBlock(this.#resolution, file, 'mount');
-    // Archives then hold the ciphertext as an input, so that a restored stack decrypts it too.
+    // Register an untracked overlay file as an input, so that archives hold its ciphertext and a restored stack
+    // decrypts it too.
     const repositoryPath = deps.hostFiles.overlay === null ? null : pathWithin(deps.hostFiles.overlay, source);
     if (oid === null && repositoryPath !== null && !hostFiles.has(source))
       hostFiles.set(source, { path: source, repositoryPath, kind: 'secret' });

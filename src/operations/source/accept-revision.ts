@@ -10,7 +10,10 @@ const MAX_UNPUSHED_COMMITS = 100;
 export const readRewrittenTip = ({ state, source }: Dependencies): string | null =>
   state.source.rewrittenTips.get(source.spec.name);
 
-/** The record tells the controller later, even after a restart, whether this tip was accepted or replaced. */
+/**
+ * Records a tip that was rejected for its rewritten history, so that the controller can tell later, even after a
+ * restart, whether that tip was accepted or replaced.
+ */
 export function recordRewrittenTip(deps: Dependencies, tip: string): void {
   if (readRewrittenTip(deps) !== tip) deps.state.source.rewrittenTips.put(deps.source.spec.name, tip);
 }
@@ -52,7 +55,10 @@ async function isBackFromStandby(deps: Dependencies, tip: string, accepted: stri
   return false;
 }
 
-/** Stored before anything of another repository is accepted. After a crash, the first record stays the right one. */
+/**
+ * When the repository URL has changed, records the last commit that was accepted from the former URL. Call it before a
+ * commit of the new repository is accepted. An existing record is kept, because after a crash it is the right one.
+ */
 function recordLeftSource({ source, state }: Dependencies): void {
   const { lastSpec, acceptedCommits, leftCommits } = state.source;
   const last = lastSpec.get();
@@ -76,7 +82,10 @@ export async function descendsFrom({ source }: Dependencies, tip: string, from: 
   }
 }
 
-/** False for another repository, and for one that lacks more of the commits than an adoption makes. */
+/**
+ * Whether `tip` descends from a recent ancestor of `accepted`. False for another repository, and for one that lacks
+ * more of the accepted history than the few commits that a takeover makes.
+ */
 async function sharesHistory(deps: Dependencies, tip: string, accepted: string): Promise<boolean> {
   let commit = accepted;
   for (let count = 0; count < MAX_UNPUSHED_COMMITS; count++) {
@@ -88,7 +97,10 @@ async function sharesHistory(deps: Dependencies, tip: string, accepted: string):
   return false;
 }
 
-/** The accepted commit was read from a local checkout, and is ahead of the history that it shares with this source. */
+/**
+ * Returns COMMIT_NOT_PUSHED if the accepted commit was read from a local checkout, and is ahead of the history that the
+ * checkout shares with the present source.
+ */
 async function findUnpushedFault(deps: Dependencies, tip: string, accepted: string): Promise<Fault | null> {
   const { source, state } = deps;
   const checkout = state.source.lastSpec.get()?.url;

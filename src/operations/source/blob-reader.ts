@@ -2,7 +2,7 @@
 import type { Source } from '../../ports/source.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 
-/** A stream starts a process, which fewer reads do not make up for. */
+/** Fewer blobs than this are read one by one, because a stream has to start a git process. */
 const MIN_STREAMED_BLOBS = 100;
 
 export interface BlobReader {

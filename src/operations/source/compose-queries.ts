@@ -24,7 +24,7 @@ export class ComposeQueries {
     return answer;
   }
 
-  /** A rejection is returned, because it can be cached. Transient failures are thrown. */
+  /** Runs Compose on the text. COMPOSE_INVALID is returned, so that it can be cached. Transient failures are thrown. */
   async #run(text: string): Promise<string | Fault> {
     const { files, engine } = this.#deps;
     const scratch = await files.scratch();

@@ -74,7 +74,7 @@ export class FleetReader {
       listing,
       bundled: settings.bundled,
       repositoryName: getRepositoryName(source.spec.url),
-      // An archive may come from a machine with an overlay.
+      // Assume an overlay for a commit built from an archive, because the archive may come from a host that had one.
       hasOverlay:
         (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) ||
         origin === 'archive' ||
@@ -94,7 +94,8 @@ export class FleetReader {
     while (!step.done) {
       const texts = new Map<LoadRequest, Text>();
       const read = async (request: LoadRequest): Promise<unknown> => texts.set(request, await reader.read(request));
-      // These are read together, so that the stacks on a hung disk or server wait for one time limit and not for one each.
+      // Read host files and submodules concurrently, so that the stacks on a hung disk or server wait for one time
+      // limit and not for one each.
       await awaitAll(step.value.filter(mayHang).map(read));
       for (const request of step.value) if (!mayHang(request)) await read(request);
       step = loading.next(texts);

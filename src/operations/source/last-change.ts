@@ -14,7 +14,7 @@ const MAX_SEARCHED_COMMITS = 100;
 const MAX_REMEMBERED = 5_000;
 const MAX_STORED_COMPARISONS = 300;
 const MAX_SEARCHED_RUNS = 200;
-/** It gives every stack its defaults and variables. */
+/** A change to this file can affect any stack, because it holds the fleet's defaults and variables. */
 const FLEET_FILE = 'fleet.yaml';
 
 /** The results of earlier searches by stack and commit, including the commits that they passed. */
@@ -65,7 +65,10 @@ export function formatImageChanges(before: ImagePins, after: ImagePins): readonl
   return [...new Set(changes)];
 }
 
-/** A folder stands for the files that were deleted from it. The root and `stacks` belong to no single stack. */
+/**
+ * Lists the repository paths whose changes may affect the stack. Its folders are included, so that deleted files are
+ * noticed, except for the root and `stacks`, which belong to no single stack.
+ */
 function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly string[] {
   const stack = stacks.get(name);
   const declarations = stack ? [stack.place.file] : (broken.get(name) ?? []).flatMap(({ place }) => place?.file ?? []);
@@ -77,7 +80,10 @@ function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly stri
   return paths.length === 0 ? [] : [...paths, ...providers, FLEET_FILE];
 }
 
-/** Like `git log -- PATHS`, it follows a merge into the parent that brought the change. */
+/**
+ * Walks back from `start` to the commit that last changed the stack. Like `git log -- PATHS`, it follows a merge into
+ * the parent that brought the change.
+ */
 async function searchHistory(
   ctx: OperationContext,
   stack: string,
@@ -142,7 +148,7 @@ function findReplacedRevision({ store, state }: Dependencies, stack: string, rev
   return deploy && earlier?.digest !== deploy.digest ? earlier?.revision : undefined;
 }
 
-/** Returns null if that cannot be found out now. */
+/** Whether `commit` changes the stack compared with `parent`. Returns null if that cannot be found out now. */
 async function changesStack(
   ctx: OperationContext,
   stack: string,
@@ -156,7 +162,7 @@ async function changesStack(
   if (stored !== undefined) return stored;
   // The history is needed most during an outage, and must not wait for the node.
   if (store.conditions(stack).some(({ reason }) => reason === 'EngineUnreachable')) return null;
-  // A rehearsal's commit may come from an unmerged branch.
+  // Compare only accepted commits. The commit of a rehearsal may come from an unmerged branch.
   const accepted = state.source.acceptedCommits.get(source.spec.name);
   if (accepted !== null && !(await source.descends(accepted, commit))) return null;
   const comparison = await ctx.versions.compare(stack, parent, commit);

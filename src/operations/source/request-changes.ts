@@ -9,7 +9,7 @@ const MAX_CHANGED_FILES = 200;
 
 type Entry = Awaited<ReturnType<Source['list']>>['entries'][number];
 
-/** A changed file is in both lists. */
+/** Lists the files that were removed and added between two commits. A changed file is in both lists. */
 async function compareCommits(
   source: Source,
   before: string,
@@ -24,7 +24,7 @@ async function compareCommits(
   return { removed: subtract(old, current), added: subtract(current, old) };
 }
 
-/** The content decides, because the name of a request could also be that of a Compose file. */
+/** Whether all the files are requests. The content decides, because a Compose file could have the name of a request. */
 async function areRequests(source: Source, entries: readonly Entry[]): Promise<boolean> {
   if (entries.length > MAX_CHANGED_FILES) return false;
   for (const { path, mode, oid } of entries) {

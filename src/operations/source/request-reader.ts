@@ -1,4 +1,5 @@
-// Answers the loader's requests for one commit, and tracks the answers that can change while the commit stays the same.
+// Reads the files and other inputs that the fleet loader asks for at one commit, and tracks those that can change while
+// the commit stays the same, such as host files.
 
 import { isAbsolute, join, resolve } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
@@ -30,7 +31,7 @@ export class RequestReader {
     this.#oids = new Map(submodules.listing.entries.map(({ path, oid }) => [path, oid]));
   }
 
-  /** A failure of the repository is thrown. Other failures are answers, so that they stop one stack only. */
+  /** Reads one input for the loader. A git failure is thrown. Others are returned, so that they stop only one stack. */
   async read(request: LoadRequest): Promise<Text> {
     if (typeof request === 'string') return this.#readTracked(request, true);
     if (request.kind === 'lenient-text') return this.#readTracked(request.path, false);
@@ -76,7 +77,7 @@ export class RequestReader {
 
   async #readHostFile(path: string): Promise<Text> {
     const { overlay, isOverlayOnNode, allowedDirectories } = this.#hostFiles;
-    // An empty file stands in for an env file. Nothing can stand in for a Compose file.
+    // Without access to the host, treat an env file as empty. A Compose file has no such substitute, so it is missing.
     if (this.#deps.settings.lacksHost && overlay === null) return /\.ya?ml$/.test(path) ? { refused: 'missing' } : '';
     if ((overlay === null || isOverlayOnNode) && !isAbsolute(path)) return { refused: 'missing' };
     const hostPath = resolve(overlay ?? '/', path);

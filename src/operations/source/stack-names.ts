@@ -1,4 +1,4 @@
-// What the state directory and the source URL contribute to the names of stacks.
+// Collects the inputs for naming stacks that come from outside git: the deployed stacks and the repository's URL.
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { DeployedStack, LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -36,7 +36,10 @@ export function storeNameRecords(state: State, fleet: LoadedFleet): void {
   for (const [key, record] of fleet.changedNameRecords ?? []) state.source.nameRecords.put(key, record);
 }
 
-/** A stack that `root` addresses on `node`, or on any node if that is null. Git is read only if the state cannot tell. */
+/**
+ * Resolves the name `root`, an alias for the stack in the repository's root folder, on `node` or on any node if that is
+ * null. Git is read only if the state cannot tell.
+ */
 export async function findRootStack(
   deps: Pick<Dependencies, 'store' | 'state'>,
   node: string | null,

@@ -1,4 +1,5 @@
-// Compares storage and looks into the locations of the findings. Without a finding, it makes no call.
+// Compares a stack's mounts before and after a change. Each finding, such as a volume that is no longer mounted, is
+// then checked for data. Without a finding, nothing is read from a node.
 import { join } from 'node:path';
 import { type Carried, compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
@@ -24,12 +25,15 @@ export interface DataFinding extends Finding {
   readonly contents: Contents;
 }
 
-/** Returns the findings whose locations hold data, and every second writer. Throws only NOT_PREVIEWED. */
+/**
+ * Returns the findings whose locations hold data, and those about storage that would get a second writer. Throws only
+ * NOT_PREVIEWED.
+ */
 export async function checkStorage(check: StorageCheck): Promise<readonly DataFinding[]> {
   return (await inspectFindings(check)).filter(({ kind, contents }) => kind === 'second-writer' || holdsData(contents));
 }
 
-/** Also returns the findings whose locations are empty or missing. */
+/** Like `checkStorage`, but also returns the findings whose locations are empty or missing. */
 export async function inspectFindings(check: StorageCheck): Promise<readonly DataFinding[]> {
   const { stack, before, after, carried, others, locate, isRelevant = ({ use }) => use.isWritable } = check;
   const { guessesInPreview } = check;
@@ -45,7 +49,7 @@ export async function inspectFindings(check: StorageCheck): Promise<readonly Dat
   return found;
 }
 
-/** One of the two paths may be a link to the other. */
+/** Whether a mount's old and new host path lead to the same data, because one is a link to the other. */
 async function leadsToSameData({ hostFiles }: Dependencies, { use, replacement }: Finding): Promise<boolean> {
   const [from, to] = [use.location, replacement?.location];
   if (!to || from.node !== to.node || from.swarmNode !== to.swarmNode) return false;
@@ -56,12 +60,15 @@ async function leadsToSameData({ hostFiles }: Dependencies, { use, replacement }
     const [old, next] = await Promise.all([host.inspect(oldPath), host.inspect(newPath)]);
     return old !== null && old.realPath === next?.realPath;
   } catch {
-    // The look into the location reports the failure.
+    // `inspectLocation` runs next, and reports the failure.
     return false;
   }
 }
 
-/** Swarm nodes often mount one network file system at the same path. Then both show the very same file. */
+/**
+ * Whether a mount's old and new Swarm node show the very same file at its path. Nodes often mount one network file
+ * system at the same path.
+ */
 async function isOnSharedDisk(
   deps: Dependencies,
   locate: StorageCheck['locate'],

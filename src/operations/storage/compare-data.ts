@@ -58,7 +58,7 @@ async function findSource(
   return (await payloads?.inspectVolume(location.name, signal)) ? { kind: 'volume', name: location.name } : null;
 }
 
-/** Returns null if there is nothing to read. */
+/** Returns a digest of the location's files with their owners and modes, or null if there is nothing to read. */
 async function digestData(place: DataPlace, except: readonly string[], signal: AbortSignal): Promise<bigint | null> {
   const { payloads } = place.deps;
   const source = payloads && (await findSource(place, signal));
@@ -74,7 +74,7 @@ async function digestData(place: DataPlace, except: readonly string[], signal: A
     },
   });
   const { stream, done } = payloads.read(source, { signal, plain: true });
-  // The stream throws the same error.
+  // Ignore the rejection of `done`, because reading the stream throws the same error.
   done.catch(() => {});
   for await (const chunk of stream) listing.write(chunk);
   listing.end();

@@ -30,7 +30,9 @@ export interface Confirmation {
 
 export interface CopyReview {
   readonly copied: readonly DataFinding[];
-  /** Those of `copied` that a plan had no time to compare. */
+  /**
+   * The findings in `copied` that a plan only assumes to be complete copies, because it had no time to compare them.
+   */
   readonly unchecked: readonly DataFinding[];
   /** Says why the confirmation of a copy failed. */
   readonly doubts: readonly string[];

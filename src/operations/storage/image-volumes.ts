@@ -11,14 +11,20 @@ import { createLocator } from './swarm-nodes.ts';
 
 const IMAGE_TIMEOUT_MS = 30_000;
 
-/** A Swarm stack's pins have a registry's digest in place of the ID, which the engine finds only with its repository. */
+/**
+ * Returns the name under which the engine finds a service's recorded image. For a Swarm stack the record has a registry
+ * digest in place of the image ID, and the engine finds a digest only together with its repository.
+ */
 const getReference = (pin: ImagePin | undefined): string | undefined =>
   pin?.digest?.endsWith(`@${pin.id}`) ? pin.digest : pin?.id;
 
 const getNewImage = ({ images, resolved }: EvaluatedStack, service: string): string | undefined =>
   getReference(images.pins[service]) || resolved.desired.services.find(({ name }) => name === service)?.image;
 
-/** The deployed image comes first, because after a failed update the container has the rejected one. */
+/**
+ * Returns the image that a service ran before the deploy. The deployed record takes precedence over the container,
+ * which has the rejected image after a failed update.
+ */
 const getOldImage = ({ applied, index }: EvaluatedStack, { service, container }: Use): string | undefined =>
   getReference(applied?.images?.[service]) ||
   applied?.desired.services.find(({ name }) => name === service)?.image ||

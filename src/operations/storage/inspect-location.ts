@@ -57,7 +57,7 @@ export async function inspectLocation(
 
 const toUnreadable = (problem: string): Contents => ({ state: 'unreadable', files: [], problem });
 
-/** A preview may list the names in a project folder. */
+/** Guesses whether a location holds data, in a pull request's preview. That may only list names in a project folder. */
 async function guessContents({ files, settings, store }: Dependencies, location: Location, stack: string) {
   const [directory, folder] = [getTreeDir(settings.stateDir, stack), getHostPath(location)];
   if (folder === null || pathWithin(directory, folder) === null)

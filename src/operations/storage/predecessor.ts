@@ -15,7 +15,7 @@ export interface Predecessor {
   readonly node?: { readonly deps: Dependencies; readonly index: ObservedIndex } | undefined;
 }
 
-/** `after` is what the new stack will mount. Throws only NOT_PREVIEWED. */
+/** Lists the old stack's data that the new stack's mounts (`after`) do not include. Throws only NOT_PREVIEWED. */
 export function findMissedData(
   { stack, uses, isSwarm, node }: Predecessor,
   after: readonly Use[] = [],
@@ -33,7 +33,7 @@ export function findMissedData(
   return checkStorage({ stack, before: uses.filter(mayExist), after, locate, isRelevant, ...options });
 }
 
-/** For example `volume shop_data`. */
+/** Names the data that would be left behind, such as `volume shop_data`. */
 export function describeMissedData({ use: { service, target, location }, contents }: DataFinding): string {
   if (isAnonymous(location)) return `the anonymous volume at ${target} of ${service}`;
   if (isVolume(location)) return `volume ${location.name}`;

@@ -1,5 +1,5 @@
-// Decides whether the findings of the storage check stop a deploy. A commit states an intent, so by default the data that
-// it leaves on disk is only named.
+// Decides whether a deploy is refused because it would delete data or leave it unmounted. A commit states an intent, so
+// by default the data that it leaves on disk only causes a warning.
 import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -75,7 +75,7 @@ async function findRefusal(
   const deleted = leftBehind.filter(({ kind }) => kind === 'deleted');
   if (deleted.length > 0 && stack.onDataLeft !== 'allow')
     return createDeletionFault(name, deleted, `windlass apply ${name} --without-data`);
-  // An earlier attempt was allowed to leave these.
+  // Skip the data that an earlier attempt was already allowed to leave behind.
   const named = deps.state.stack.storage.get(name)?.leftBehind ?? [];
   const isNew = (data: Parameters<typeof isSameData>[0]): boolean => !named.some((entry) => isSameData(entry, data));
   const onDisk = findings.filter(({ kind, use }) => kind !== 'deleted' && isNew(use));
@@ -99,7 +99,7 @@ async function findRefusal(
   });
 }
 
-/** `command` does the same on purpose. */
+/** Creates the DATA_DELETED error. Its help suggests `command`, with which the operator deletes the data on purpose. */
 export function createDeletionFault(
   stack: string,
   deleted: readonly Pick<LeftBehind, 'service' | 'target' | 'location'>[],

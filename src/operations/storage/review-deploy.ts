@@ -40,13 +40,13 @@ import { createLocator, observeWorkers } from './swarm-nodes.ts';
 import { findCheckoutFiles, isTakenOver, needsMount } from './takeover.ts';
 
 export interface DeployReview {
-  /** All known uses before the deploy. */
+  /** All known mounts of the stack's services before the deploy. */
   readonly uses: readonly RecordedUse[];
-  /** Also those whose locations are empty. */
+  /** The mounts whose storage the deploy affects, including those whose storage is empty. */
   readonly findings: readonly DataFinding[];
 }
 
-/** A restore switches the storage itself, and reports that. */
+/** Whether the deploy is part of a restore, which replaces the storage on purpose and reports that itself. */
 export const isRestoring = (deps: Dependencies, { name, applied, attempt, snapshot }: EvaluatedStack): boolean =>
   attempt?.operation === 'restore' ||
   (applied?.revision !== snapshot.revision.commit && snapshot.origin === 'archive') ||
@@ -133,7 +133,10 @@ export function isInOverlay({ applied }: EvaluatedStack, { location }: Use): boo
   return overlay?.paths.some((path) => !isVolume(location) && join(overlay.directory, path) === location.path) ?? false;
 }
 
-/** A stack that was deployed before Windlass kept the record has only its definition to tell where the data is. */
+/**
+ * Lists the mounts in the stack's storage record. If the stack was deployed without that record, only its deployed
+ * definition tells where the data is.
+ */
 function listRecordedUses(
   { state }: Dependencies,
   { name, applied, index, resolved }: EvaluatedStack,
@@ -150,7 +153,10 @@ function listRecordedUses(
   );
 }
 
-/** Only a service whose mounts may come from its image needs a look at the image. */
+/**
+ * Lists the mounts that the stack will have after the deploy. An image is inspected only for a service that has mounts
+ * which the Compose model does not declare, because those may come from the image.
+ */
 async function predictUses(
   deps: Dependencies,
   evaluated: EvaluatedStack,

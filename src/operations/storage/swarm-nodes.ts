@@ -22,7 +22,10 @@ export async function findDependencies(
   return Promise.any(probes).catch(() => null);
 }
 
-/** `deps` and `index` are those of the stack's node. */
+/**
+ * Returns a function that finds the dependencies of the node that has a location, or null if that node cannot be
+ * reached. `deps` and `index` belong to the stack's own node.
+ */
 export const createLocator =
   (deps: Dependencies, { observed: { swarm } }: ObservedIndex) =>
   async ({ swarmNode }: Location): Promise<Dependencies | null> => {

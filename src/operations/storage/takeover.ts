@@ -69,7 +69,9 @@ export function needsMount(
   return !listServiceFiles(project, use.service).some(({ path }) => path === use.target);
 }
 
-/** The files in an old checkout that come from git are no data. */
+/**
+ * Returns the tracked files that belong in a folder mounted from the old checkout, so that they do not count as data.
+ */
 export function findCheckoutFiles(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -136,7 +138,8 @@ async function describeContents(
   const to = finding.replacement && getHostPath(finding.replacement.location);
   if (state !== 'missing' || from === null || to === null) return null;
   if (isWithin(from, getTreeDir(deps.settings.stateDir, evaluated.name))) return null;
-  // An invisible path was not necessarily moved: this process may run in a container.
+  // The old path seems to be missing, but this process may run in a container that cannot see it. Report it, unless git
+  // has files for the mount or the new path exists.
   const path = findProjectPath(deps, evaluated, finding);
   if (path !== null && trackedBelow(evaluated.stack.files, path).length > 0) return null;
   const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;

@@ -6,7 +6,10 @@ import { checkStorage } from './check-storage.ts';
 import { createDeletionFault } from './refuse-deploy.ts';
 import { createLocator, observeWorkers } from './swarm-nodes.ts';
 
-/** Throws DATA_DELETED if the tasks have such data. `command` goes ahead on purpose. */
+/**
+ * Throws DATA_DELETED if the tasks have data in anonymous volumes. The error's help suggests `command`, with which the
+ * operator deletes that data on purpose.
+ */
 export async function assertTasksHoldNoData(
   parent: OperationContext,
   applied: Applied | null,

@@ -44,8 +44,9 @@ const listNew = (entries: readonly LeftBehind[], record: StorageRecord | null): 
   entries.filter((entry) => !record?.leftBehind.some((known) => isSameData(known, entry)));
 
 /**
- * Call this before the first container changes. It checks again and throws the refusal, because the images are pulled
- * now, and a location that was empty at planning time may have been written to.
+ * Records the data that the deploy will leave behind. Call this before the first container changes. It repeats the
+ * plan's storage check and throws its refusal, because the images are pulled now, and a location that was empty at
+ * planning time may have been written to.
  */
 export async function beginStorageChange(
   deps: Dependencies,
@@ -68,7 +69,8 @@ export async function beginStorageChange(
     note(deps.redact(`${formatLocation(location)} is equal to its copy, and stays on disk`));
   const record = storage.get(name);
   if (!record && uses.length === 0) return;
-  // What a heal cannot bring back was not asked for. It is named once the new containers show what they got instead.
+  // If a heal cannot mount some data again, nobody asked for that loss. It is therefore not recorded as planned, but
+  // reported once the new containers show which storage they got instead.
   const isHeal = diff.situation === 'drift' && !hasPartialDeploy(attempt, resolved.desired.digest, images.updates);
   const isPlanned = ({ kind }: Pick<LeftBehind, 'kind'>): boolean => !isHeal || kind === 'deleted';
   const named = leftBehind.filter(isPlanned);
@@ -181,7 +183,7 @@ const isIdle = ({ index, resolved: { desired } }: EvaluatedStack, service: strin
   desired.services.some(({ name }) => name === service) &&
   !listProjectContainers(index, desired.project).some((container) => container.service === service);
 
-/** A Swarm service without tasks does not show which node has its data. */
+/** Returns the recorded mounts for a Swarm service without tasks, which does not show which node has its data. */
 function recallNode(use: Use, recorded: readonly Use[]): readonly Use[] {
   const known = use.container === undefined ? recorded.filter((other) => isSameMount(use, other)) : [];
   return known.length > 0 ? known : [use];
@@ -228,7 +230,7 @@ function isMountedAgain(entry: LeftBehind, uses: readonly Use[], others: readonl
 
 async function isGone(deps: Dependencies, { name, index, attempt }: EvaluatedStack, entry: LeftBehind) {
   const { location, except } = entry;
-  // A deploy evaluates the stack many times while it settles.
+  // Do not look for the data during a deploy, which evaluates the stack many times while it waits for health.
   if (attempt) return false;
   // The stack has moved away from this data, and its new node knows nothing about it.
   if (location.node !== getNodeName(name)) return false;
@@ -270,7 +272,7 @@ export function handOverLeftBehind({ state }: Dependencies, stack: string, targe
   const added = listNew(source.leftBehind, record).map((entry) => ({
     ...entry,
     message: `${entry.message} (from ${stack})`,
-    // The successor has the data that its request named, so it is Ready.
+    // The new stack has the data that its request asked for, so this warning must not keep it from being Ready.
     isUnplanned: false,
   }));
   storage.put(target, { ...record, leftBehind: [...record.leftBehind, ...added] });

@@ -22,12 +22,12 @@ import { getStacksDir, getTreeDir, pathWithin } from '../stack-paths.ts';
 import { listChangedInjectedFiles } from './injected-files.ts';
 
 export interface ComparedChange {
-  /** With the fields that differ. */
+  /** The change, with `fields` set to the settings that differ between what runs and what would replace it. */
   readonly change: Change;
   readonly losses: readonly string[];
 }
 
-/** `change` concerns a container or a Swarm service that exists. */
+/** Lists the settings that an existing container or Swarm service would lose through `change`. */
 export async function compareSuccessor(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -35,7 +35,8 @@ export async function compareSuccessor(
 ): Promise<ComparedChange> {
   const { service, name, cause, repair } = change;
   if (cause === 'service-removed') return { change, losses: [`the service ${service}`] };
-  // Only Windlass reads this setting, so it was written to switch the service off.
+  // Zero replicas in the stack's own declaration are no loss. Only Windlass reads that setting, so it was written to
+  // switch the service off.
   if (evaluated.stack.replicas[service] === 0) return { change, losses: [] };
   const inService = (losses: readonly string[]): string[] => losses.map((loss) => `${loss} of ${service}`);
   const { desired } = evaluated.resolved;
@@ -95,7 +96,10 @@ async function listDifferences(
   return differences;
 }
 
-/** The data of a writable mount whose source changes is the concern of the storage check. */
+/**
+ * Whether a changed mount loses a setting or read-only content. If the source of a writable mount changes, the storage
+ * check deals with its data instead.
+ */
 async function isMountLost(
   deps: Dependencies,
   { name, stack, resolved }: EvaluatedStack,
@@ -107,7 +111,7 @@ async function isMountLost(
   if (!wasReadOnly) return false;
   if (!from.startsWith('/') || !to.startsWith('/')) return true;
   const { stateDir } = deps.settings;
-  // The former manager had its own plaintext of an encrypted file.
+  // A mount of a file that Windlass decrypts is no loss: the former tool had its own plaintext of the same file.
   if (isWithin(to, getDecryptedDir(stateDir, name))) return false;
   const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
   const [old, next] = await Promise.all([host.inspect(from), host.inspect(to)]);

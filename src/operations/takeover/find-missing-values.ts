@@ -24,16 +24,16 @@ import { listEditedInputs } from './edited-inputs.ts';
 
 export interface MissingEnvFile {
   readonly isRaw: boolean;
-  /** The variables that all its users have, and that neither their images nor the stack's other files explain. */
+  /** The variables that all services with this env file have, and that neither their images nor other files explain. */
   readonly values: ReadonlyMap<string, string>;
 }
 
 export interface MissingValues {
-  /** For interpolation. */
+  /** The variables that the Compose files interpolate. */
   readonly variables: ReadonlyMap<string, string>;
-  /** The stack refers to them, but the vault lacks them. */
+  /** The secrets that the stack refers to, but that the vault lacks. */
   readonly secrets: ReadonlyMap<SecretRef, string>;
-  /** By repository path, or by absolute path. */
+  /** The missing env files, by repository path or by absolute path. */
   readonly envFiles: ReadonlyMap<string, MissingEnvFile>;
   /** The variables that have no value or default, and whose value cannot be read from the running containers. */
   readonly open: readonly string[];

@@ -14,7 +14,10 @@ import { trackedBelow } from '../overlay/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { listChangedInjectedFiles } from './injected-files.ts';
 
-/** Records them as if Windlass had created them, so that they stay until their definition or a mounted file changes. */
+/**
+ * Records the unchanged containers of a takeover as if Windlass had created them, so that they stay until their
+ * definition or a mounted file changes.
+ */
 export async function recordUnchangedContainers(
   { store, state, hostFiles, engine }: Dependencies,
   stack: LoadedStack,
@@ -26,12 +29,14 @@ export async function recordUnchangedContainers(
   const containers = listProjectContainers(index, desired.project);
   const created = state.stack.createdContainers.get(stack.name) ?? undefined;
   const { directory = '', paths = [] } = desired.overlay ?? {};
-  // A deploy may rewrite any other mounted file.
+  // Only untracked overlay paths count as unchanged, because a deploy may rewrite any other mounted file.
   const untracked = paths
     .filter((path) => !trackedBelow(stack.files, path).length)
     .map((path) => join(directory, path));
 
-  /** A container misses a file that was replaced after it started. */
+  /**
+   * Whether the container has the current version of a mounted file. It misses one that was replaced after its start.
+   */
   async function seesFile(container: ObservedContainer, { source }: MountedContent): Promise<boolean> {
     if (!untracked.includes(source) || !container.mounts.some((mount) => mount.source === source)) return false;
     const startedAtMs = Date.parse(container.detail?.startedAt ?? '') || container.createdAtMs;

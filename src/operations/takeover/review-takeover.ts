@@ -28,7 +28,10 @@ const TIME_RESOLUTION_MS = 1_000;
 
 export class TakeoverReviewer {
   readonly #deps: Dependencies;
-  /** By stack. A refused stack is reviewed at every resync, and each earlier commit costs a load and a resolve. */
+  /**
+   * Caches `#isExplainedByGit` by stack. A refused stack is reviewed at every resync, and each earlier commit costs a
+   * load and a resolve.
+   */
   readonly #explanations = new Map<string, { readonly key: string; readonly isExplained: boolean }>();
 
   constructor(deps: Dependencies) {
@@ -75,7 +78,10 @@ export class TakeoverReviewer {
     return unknown;
   }
 
-  /** If the commit from which Windlass deployed the containers still reproduces them, later commits ask for the rest. */
+  /**
+   * Whether the commit from which Windlass deployed the containers still reproduces their settings. If so, later
+   * commits asked for the differences, which are then no losses.
+   */
   async #isExplainedByGit(
     evaluated: EvaluatedStack,
     workloads: readonly Workload[],
@@ -98,7 +104,10 @@ export class TakeoverReviewer {
     return isExplained;
   }
 
-  /** Without a record, these are the last commits that existed when the newest container was created. */
+  /**
+   * Lists the commits from which Windlass may have deployed the containers. Without a record of the deploy, those are
+   * the last commits that existed when the newest container was created.
+   */
   async #listDeployedCommits(evaluated: EvaluatedStack, workloads: readonly Workload[]): Promise<readonly string[]> {
     const { snapshot, applied } = evaluated;
     if (applied && listLostFiles(evaluated).length > 0) return [applied.revision];

@@ -9,6 +9,7 @@ export async function loadAcceptedTrust(
 ): Promise<TrustSnapshot> {
   const load = async () => loadTrustSnapshot(deps, deps.trust?.ledger?.acceptedTip() ?? (await getFallback()));
   const trust = await load();
-  // The controller may accept a newer commit at any time, and the older one would then look like rewritten history.
+  // Load again if the controller has accepted a newer commit meanwhile, which makes the older one look like rewritten
+  // history.
   return trust.descendsFromAccepted ? trust : load();
 }

@@ -10,7 +10,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { readFileAtStatement, readStatementsUpToLimit } from './statement-index.ts';
 
 const MAX_FILES = 20;
-/** Only this many of the newest statements are searched. */
+/** Only this many of the newest statements (signed commits or tags about a request file) are searched. */
 const MAX_SEARCHED_STATEMENTS = 200;
 const MAX_REQUEST_BYTES = 1024 * 1024;
 const MAX_CACHED_DIGESTS = 20_000;

@@ -9,7 +9,10 @@ import type { Dependencies } from '../dependencies.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
 import { readStatementBatches } from './statement-index.ts';
 
-/** An invalid signature can become valid, for example when the revocation list is repaired. */
+/**
+ * How soon a rejection or withdrawal with an invalid signature is verified again. The signature can become valid, for
+ * example when the revocation list is repaired.
+ */
 const REVERIFY_MS = 60_000;
 
 /** Detects a rejection or withdrawal for this anchor. The signer's permission is checked on each evaluation. */
@@ -19,7 +22,7 @@ const isCancellation = ({ type, fleet, ref, environment }: StatementClaims, anch
   ref === anchor.ref &&
   environment === anchor.environment;
 
-/** Does nothing for other statements. */
+/** Stores a signed statement in the ledger if it rejects or withdraws a request of this fleet. */
 export function storeCancellation(
   { anchor, ledger, chain }: PolicySnapshot,
   statement: Statement,
@@ -31,7 +34,8 @@ export function storeCancellation(
 
 export async function listReceivedCancellations(snapshot: PolicySnapshot): Promise<readonly ReceivedCancellation[]> {
   const { anchor, ledger, chain, atMs } = snapshot;
-  // An earlier release verified these without recording the signer, whose key may have been revoked since.
+  // A rejection or withdrawal that an earlier release stored was verified, but has no recorded signer. Read the signer
+  // now without the revocation list, because the key may have been revoked since.
   const unnamed = ledger.stops().filter(({ received }) => received === null);
   if (unnamed.length > 0 && chain.effective) {
     const signers = await loadPolicySigners(chain.effective, new Uint8Array());

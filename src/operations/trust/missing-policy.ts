@@ -25,8 +25,9 @@ const MAX_SEARCHED_COMMITS = 50;
 const MAX_LISTED_SIGNERS = 5;
 
 /**
- * Reads all the policy statements in `entries`, because any of them could sign the missing version. `presentDigest` is
- * the SHA-256 of the next version's file at the tip, which the policy chain has already checked.
+ * Reports a successor of the `effective` policy that was signed, but whose file is gone or changed. It reads all the
+ * policy signatures in `entries`, because any of them could sign that version. `presentDigest` is the SHA-256 of the
+ * next version's file at the tip, which the policy chain has already checked.
  */
 export async function findMissingPolicy(
   deps: Dependencies,

@@ -15,7 +15,7 @@ import { readStatementsUpToLimit } from './statement-index.ts';
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;
 
-/** A version that came into effect within the range. */
+/** A policy version that came into effect within the range of commits that is being verified. */
 interface NewVersion {
   readonly version: PolicyVersion;
   readonly before: PolicyVersion;

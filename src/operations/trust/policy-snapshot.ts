@@ -49,11 +49,13 @@ export async function loadPolicySnapshot(deps: Dependencies, tip: string): Promi
   const atMs = deps.clock.nowMs();
   const stored = ledger.effectivePolicy();
   const last = stored?.anchor === anchor.policySha256 ? stored : null;
-  // An incomplete scan is safe with a stored policy. Without one, it could roll back to an older version.
+  // An incomplete scan of the signed commits and tags is safe if the ledger has a policy. Without one, a missed
+  // signature could roll the policy back to an older version.
   if (last === null && scan.incomplete) throw scan.incomplete;
   const resolved = await resolveChain(deps, tip, { anchor, last, scan, atMs });
   const chain = requireMinimumVersion(resolved, anchor);
-  // A stored policy may advance towards the minimum. Storing a first one below it would end the rollback checks.
+  // A stored policy may advance even while it is below the anchor's `minPolicyVersion`. A first policy below that
+  // minimum is not stored, because that would end the rollback checks.
   const { effective } = last === null ? chain : resolved;
   // A policy on history that is not accepted is reported but not stored.
   if (effective !== null && effective.sha256 !== last?.sha256 && descendsFromGenesis && descendsFromAccepted)
@@ -66,7 +68,10 @@ export async function loadPolicySnapshot(deps: Dependencies, tip: string): Promi
   return { anchor, ledger, tip, descendsFromGenesis, descendsFromAccepted, chain, scan, atMs };
 }
 
-/** Deleting signature tags leaves no trace in git, so only the host's configuration can tell a new controller of it. */
+/**
+ * Refuses a policy below the anchor's `minPolicyVersion`. Deleting signature tags leaves no trace in git, so only the
+ * host's configuration can tell a new controller that a later version exists.
+ */
 function requireMinimumVersion(chain: PolicyChain, { minPolicyVersion = 1 }: TrustAnchor): PolicyChain {
   if (chain.effective === null || chain.effective.version >= minPolicyVersion) return chain;
   const { version } = chain.effective;

@@ -1,11 +1,12 @@
-// Reads the removals that the controller observed. They outlast a force push, which can erase a removal from git.
+// Reads the removals of request files that the controller has observed. These records outlast a force push, which can
+// erase a removal from git.
 import { isReachable, REMOVED_FROM_BRANCH, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 
 export interface RecordedRemoval {
   /** The tip at which the file was first found missing. */
   readonly commit: string;
-  /** Statements that were first seen up to this time no longer count. */
+  /** Signatures of the request that the controller first saw up to this time no longer count. */
   readonly atMs: number;
 }
 

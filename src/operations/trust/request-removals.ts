@@ -42,7 +42,10 @@ export async function findRemovals(
   return [...removals];
 }
 
-/** Returns a removal that the statement was not signed on top of, or undefined if it follows them all. */
+/**
+ * Returns a commit that removed the request file and that the signed commit or tag `object` does not descend from.
+ * Returns undefined if it was signed on top of all the removals.
+ */
 export async function findLaterRemoval(
   removals: readonly string[],
   object: RawGitObject,

@@ -1,4 +1,5 @@
-// Verifies the statements about request files, and adds what the ledger and git history know about each.
+// Verifies the statements about request files, and adds what the ledger and git history know about each. A statement is
+// a signed commit or tag that requests, approves, rejects or withdraws a request.
 import { computeBlobOid } from '../../core/blob-oid.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import type { PolicySigners } from '../../core/trust/policy/policy-signers.ts';
@@ -17,7 +18,7 @@ import type { RecordedRemoval } from './recorded-removals.ts';
 import { findLaterRemoval, findRemovals } from './request-removals.ts';
 import { readAllStatements } from './statement-index.ts';
 
-/** Reads the statements about these files from the repository and from the ledger, by object ID. */
+/** Reads the statements about the files whose digests are `subjects`, from git and from the ledger, by object ID. */
 export async function readRequestStatements(
   deps: Dependencies,
   { ledger }: PolicySnapshot,
@@ -32,7 +33,10 @@ export async function readRequestStatements(
   return objects;
 }
 
-/** Selects the statements about these files. One more than the limit per file is enough to refuse that request. */
+/**
+ * Selects the statements about the files whose digests are `subjects`. It stops at one more than the limit per file,
+ * which is enough to refuse that request.
+ */
 function selectStatements(
   entries: readonly StatementEntry[],
   subjects: ReadonlySet<string>,
@@ -92,7 +96,10 @@ export interface RequestHistory {
   readonly recordedRemovals: ReadonlyMap<string, RecordedRemoval>;
 }
 
-/** Places the statements about one file relative to the start of the ledger and to the removals of the file. */
+/**
+ * Finds for each statement about a request file whether it was signed after the ledger began, and whether the file was
+ * removed after it was signed.
+ */
 export async function placeStatements(
   deps: Dependencies,
   snapshot: PolicySnapshot,
@@ -120,7 +127,10 @@ export async function placeStatements(
   return placed;
 }
 
-/** Whether history shows that an earlier ledger cannot have used the statement. Only asked if its date leaves doubt. */
+/**
+ * Whether git history shows that the statement is newer than this ledger, so that a controller with an earlier ledger
+ * cannot have run its request. History is consulted only if the statement's date leaves doubt.
+ */
 async function isAfterBeginning(
   deps: Dependencies,
   { anchor, ledger }: PolicySnapshot,

@@ -1,4 +1,5 @@
-// Indexes the commits and tags that contain statements, so that an evaluation reads only the relevant objects.
+// Indexes the commits and tags that contain statements, which are signed declarations about a request or policy file,
+// so that an evaluation reads only the relevant objects.
 import { Fault } from '../../core/fault.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
 import { getStatementCommit } from '../../core/trust/statement-commit.ts';
@@ -11,7 +12,7 @@ const MAX_COMMITS = 200_000;
 const MAX_UNMERGED_COMMITS = 1_000;
 /** Limits the index size. This is enough for years of requests. */
 const MAX_INDEXED_COMMITS = 50_000;
-/** A squash commit can mention several files, but usually only a few. */
+/** Limits how many request or policy files are indexed for one commit. A squash commit usually mentions only a few. */
 const MAX_SUBJECTS = 5;
 /** Limits the total size of the statements read for one snapshot. */
 export const MAX_TOTAL_STATEMENT_BYTES = 64 * 1024 * 1024;

@@ -42,8 +42,8 @@ export interface TrustSnapshot extends PolicySnapshot {
 }
 
 /**
- * `except` names a request whose claim is ignored, to re-evaluate it before execution. Throws like
- * `loadPolicySnapshot`.
+ * Evaluates the requests at `tip`. `except` names a request that the ledger has claimed for execution, and whose claim
+ * is ignored so that it can be checked again before it runs. Throws like `loadPolicySnapshot`.
  */
 export async function loadTrustSnapshot(
   deps: Dependencies,
@@ -52,7 +52,7 @@ export async function loadTrustSnapshot(
 ): Promise<TrustSnapshot> {
   const policySnapshot = await loadPolicySnapshot(deps, tip);
   const { anchor, ledger, chain, scan, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
-  // An incomplete scan could miss a rejection.
+  // An incomplete scan of the signed commits and tags could miss the rejection of a request.
   if (scan.incomplete) throw scan.incomplete;
   const { effective } = chain;
   const { files, skippedCount, presentIds } = await readRequestFiles(deps, policySnapshot);
@@ -69,7 +69,7 @@ export async function loadTrustSnapshot(
     for (const { id, path, bytes } of files) {
       const signed = statements.get(hashFileBytes(bytes));
       if (signed === undefined || spent.ids.has(id)) continue;
-      // A removal after the claim does not affect the claimed request.
+      // Once the ledger has claimed a request for execution, a removal of its file no longer cancels it.
       const history =
         id === options.except
           ? { changes: [], recordedRemovals: new Map() }
@@ -106,7 +106,7 @@ export async function loadTrustSnapshot(
       spent: { ...spent, sinceMs: spent.sinceMs ?? 0 },
       earlierClaim: claimDescriptions.get(hashFileBytes(bytes)),
       signedVersion: altered.get(path),
-      // A duplicate that appears after the claim does not block the claimed request.
+      // Once the ledger has claimed a request for execution, a new duplicate of its file no longer blocks it.
       duplicates: parseRequestPath(path) === options.except ? [] : duplicates,
       nowMs: atMs,
     });
@@ -132,11 +132,11 @@ function withUnknownOutcome(evaluation: RequestEvaluation): RequestEvaluation {
   return { ...evaluation, state: 'unknown', reason: 'outcome-unknown', detail, isFinal: false, untilMs: null };
 }
 
-/** Returns true if the statement refers only to files other than these. */
+/** Returns true if the signed statement refers only to files whose digests are not among `subjects`. */
 const refersToOtherFiles = ({ subjects: entrySubjects }: StatementEntry, subjects: ReadonlySet<string>): boolean =>
   entrySubjects.length > 0 && !entrySubjects.some((subject) => subjects.has(subject));
 
-/** Describes the outcome of a claim, for messages about a reused request. */
+/** Describes what became of a request that the ledger has claimed for execution, for messages about its reuse. */
 export function describeClaim(ledger: Ledger, id: string): string {
   const state = ledger.snapshot(id)?.state ?? 'claimed';
   return `${state === 'claimed' || state === 'refused' ? 'was claimed' : 'ran'} as ${id} (${state})`;

@@ -8,7 +8,7 @@ import { previewRequests } from './preview-requests.ts';
 import { readStatementBatches } from './statement-index.ts';
 import type { EvaluatedRequest, TrustSnapshot } from './trust-snapshot.ts';
 
-/** Lists those that may still run. Throws if the commit of one cannot be read. */
+/** Lists the unmerged signed requests that may still run. Throws if the commit of one cannot be read. */
 export async function listUnmergedRequests(
   deps: Dependencies,
   trust: TrustSnapshot,

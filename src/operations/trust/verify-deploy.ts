@@ -76,9 +76,9 @@ export async function verifyDeploy(
 }
 
 /**
- * A commit that Windlass signed for a request or a policy vouches for nothing below it, which its signer was not shown.
- * For such a tip, this lists the commits that deploy the same as its parent, of which a deployer must have signed one. It returns null
- * if the tip's own signature is enough.
+ * A commit that Windlass signed for a request or a policy does not vouch for its ancestors, which its signer was not
+ * shown. For such a tip, this lists the commits that deploy the same as its parent, of which a deployer must have
+ * signed one. Returns null if the tip's own signature is enough.
  */
 async function listVouchers(source: Source, tip: string, since: string | null): Promise<readonly string[] | null> {
   const isForOneFile = async (oid: string): Promise<boolean> => {
@@ -214,7 +214,10 @@ async function createPolicyVerifier(
   };
 }
 
-/** Includes the drift's own help, because the usual advice to sign the commit would not fix it. */
+/**
+ * Explains why no policy is in effect, with the help for that reason. The usual advice, to sign the commit, would not
+ * fix it.
+ */
 const describeDrift = ({ reason, detail }: PolicyDrift): string =>
   `${`${reason} ${detail}`.trim()}. ${getTrustHelp(reason)}`;
 

@@ -24,7 +24,10 @@ export interface PreviousData {
 
 const NOTHING: PreviousData = { atRest: [], inUse: [], gone: [] };
 
-/** `isArchived` selects the sources that count even if the restore did not replace them. */
+/**
+ * Finds the present location of each source that the safety archive still has to read. A source that the restore did
+ * not replace is included only if `isArchived` selects it.
+ */
 export async function locatePreviousData(
   journal: RestoreJournal,
   isArchived: (entry: SafetySource) => boolean,
@@ -124,7 +127,7 @@ function narrowSource(entry: SafetySource, part: DataLocation): SafetySource {
   };
 }
 
-/** Returns true unless it is certain that the data, which the switch did not move, is at rest. */
+/** Checks data that the restore left in place. Returns true unless it is certain that nothing is writing to it. */
 async function mayBeWritten(
   { ctx, plan, record }: RestoreJournal,
   source: PayloadSource,

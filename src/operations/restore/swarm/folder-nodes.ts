@@ -24,7 +24,7 @@ function getNodeDependencies(deps: Dependencies, node: string): Dependencies {
   return fenceDependencies({ ...deps, ...ports, node });
 }
 
-/** Returns `deps` unless the plan puts the folder on a node of a Swarm. */
+/** Returns the dependencies of the Swarm node on which the plan puts the folder, or else `deps` itself. */
 export function getFolderHost(deps: Dependencies, plan: Placed, path: string): Dependencies {
   const placed = findFolderNode(plan, path);
   return placed ? getNodeDependencies(deps, placed.node) : deps;

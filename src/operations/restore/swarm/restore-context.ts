@@ -1,4 +1,4 @@
-// Connects the restore of a Swarm stack with the nodes in its plan, and keeps every task off the data during the switch.
+// Routes the restore of a Swarm stack to the nodes in its plan, and keeps every task off the data while it is replaced.
 
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
@@ -38,7 +38,10 @@ type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
 
 export const getPlannedRuntime = ({ volumeNodes }: Placed): RuntimeKind => (volumeNodes ? 'swarm' : 'compose');
 
-/** The staged and the retained copies of a volume are on its node too. */
+/**
+ * Returns the planned node of a volume or host folder. The volumes that hold the restored contents (`_gN`) and the
+ * previous contents (`_before_gN`) are on the same node as the live volume.
+ */
 export function findVolumeNode({ target, volumeNodes = [] }: Placed, name: string): VolumeNode | undefined {
   if (isHostPath(name)) return findFolderNode({ volumeNodes }, name);
   const isCopy = (key: string): boolean => {
@@ -48,7 +51,10 @@ export function findVolumeNode({ target, volumeNodes = [] }: Placed, name: strin
   return volumeNodes.find(({ names }) => names.includes(name)) ?? volumeNodes.find(({ key }) => isCopy(key));
 }
 
-/** Returns the context of the target's node. For a Swarm stack, its payloads act on the planned nodes. */
+/**
+ * Returns the context of the target stack's node. For a Swarm stack, the context reads and writes each volume on the
+ * node that the plan names for it.
+ */
 export function openRestoreContext(parent: OperationContext, plan: Placed): OperationContext {
   const ctx = parent.forStack(plan.target);
   if (!plan.volumeNodes) return ctx;
@@ -84,7 +90,10 @@ function assertPinned(swarm: ObservedSwarm, spec: ServiceSpec, { key, node, swar
   throw new Fault('VOLUME_AMBIGUOUS', message, { data: { volume: key, cause: 'not-pinned' } });
 }
 
-/** Variables and node labels can change what the archived constraints select, so the rendered services are checked. */
+/**
+ * Throws unless each restored service is constrained to the node that gets its data. Variables and node labels can
+ * change what the archived constraints select, so the rendered services are checked.
+ */
 export async function assertRestoredPins(
   ctx: OperationContext,
   { volumeNodes }: Placed,
@@ -198,15 +207,18 @@ export async function assertStoppableUsers(
   await assertNoTaskData(ctx, swarm, project, services, alternative, signal);
 }
 
-/** Counts as a forced update, so that the tasks that failed on the previous data are not taken for a crash loop. */
+/**
+ * Returns the stopped spec of a service. The stop counts as a forced update, so that the tasks that failed on the
+ * previous data are not taken for a crash loop.
+ */
 function stopForNewData(spec: ServiceSpec): ServiceSpec | null {
   const ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1;
   return toStoppedSpec({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } });
 }
 
 /**
- * The stops are not recorded as quiesced, because recovery would start the services on partial data. The deploy of the
- * restore or of its rollback starts them.
+ * Stops the stack's services that use the named volumes or folders. They are not recorded as quiesced, because crash
+ * recovery would then start them on partial data. The deploy of the restore or of its rollback starts them.
  */
 export async function stopVolumeUsers(
   ctx: OperationContext,
@@ -220,7 +232,10 @@ export async function stopVolumeUsers(
   if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
 }
 
-/** Swarm does not create a bind source. Returns a reason to wait if a new node lacks one that the archive lacks too. */
+/**
+ * Returns a reason to wait if a service mounts a host path that is neither in the archive nor on the service's node.
+ * Swarm does not create a missing bind source.
+ */
 export async function findMissingBindSource(
   ctx: OperationContext,
   plan: Placed,

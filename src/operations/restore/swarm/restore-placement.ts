@@ -56,7 +56,10 @@ function groupVolumes(keys: readonly string[], services: readonly ArchivedServic
   return groups;
 }
 
-/** A copy that git does not declare goes where git puts its original. */
+/**
+ * Resolves the first of `stacks` that git declares for this node, or returns null. A restore under a new name, which
+ * git does not declare, thus follows the placement constraints of the original stack.
+ */
 async function resolveDeclared(
   ctx: OperationContext,
   stacks: readonly string[],
@@ -87,7 +90,7 @@ function findLiveNode({ volumes }: LocatedVolumes, names: readonly string[]): Sw
     const location = volumes.get(name);
     if (location === undefined) continue;
     if (location instanceof Fault) throw location;
-    // The staged copy is a local volume, so even the users of shared storage must stay on one node.
+    // Restored data is staged in a local volume, so even the users of shared storage must stay on one node.
     if (location.isShared)
       throw refuse(name, 'not-pinned', `no constraint pins its services to ${getHostname(location.swarmNode)}`);
     nodes.add(location.swarmNode);
@@ -118,7 +121,10 @@ function chooseNode(
   return node;
 }
 
-/** The live data decides, then the constraints in git, then those in the archive. It changes nothing. */
+/**
+ * Chooses the node for each restored volume and folder, without changing anything. The node of the live data comes
+ * first, then the placement constraints in git, then those in the archive.
+ */
 export async function planRestorePlacement(
   ctx: OperationContext,
   manifest: Manifest,

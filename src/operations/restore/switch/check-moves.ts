@@ -1,4 +1,5 @@
-// Finds out, before anything is stopped, whether the moves of a switch are permitted and what space their copies need.
+// Checks the moves that swap restored data for live data, before anything is stopped: whether they are permitted, and
+// how much space is needed where data must be copied instead of renamed.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { getRestoredBytes } from '../../../core/archive/payload.ts';
@@ -16,11 +17,14 @@ import { createSpaceNeed, type SpaceNeed } from '../plan/free-space.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { findVolumeNode } from '../swarm/restore-context.ts';
 
-/** The state database shares its disk with the retained folders, and must be able to record the switch. */
+/**
+ * Space kept free for the state database, which must be able to record the restore's progress. It shares its disk with
+ * the folders that keep the replaced data.
+ */
 const STATE_RESERVE_BYTES = 16 * 1024 * 1024;
 
 export interface MoveCheck {
-  /** They come on top of the staged data. */
+  /** The disk space that copying needs, in addition to the space of the staged data. */
   readonly needs: readonly SpaceNeed[];
   readonly lines: readonly string[];
 }
@@ -33,7 +37,8 @@ export async function checkMoves(
   targets: readonly SwitchTarget[],
   { signal, checksAccess }: { readonly signal: AbortSignal; readonly checksAccess: boolean },
 ): Promise<MoveCheck> {
-  // Each question costs several round trips on another node, and all volumes or all folders of a node share these disks.
+  // Cache the disks of the staged and the replaced data. A lookup on another node costs several round trips, and the
+  // answer is the same for all volumes of a node, and for all its folders.
   const sharedDisks = new Map<string, { readonly staged: Disk | null; readonly retained: Disk | null }>();
   const [needs, lines]: [SpaceNeed[], string[]] = [[], []];
   for (const target of targets) {

@@ -1,4 +1,5 @@
-// Plans and runs the moves of a switch and of its rollback. Every move can be resumed from its stored state.
+// Plans and runs the moves that swap a restore's staged data for the live data, and the moves that undo the swap. Every
+// move can be resumed from its stored state.
 import { Fault } from '../../../core/fault.ts';
 import { type DataLocation, type DataMover, describeLocation, type OnCopyProgress } from '../../../ports/data-mover.ts';
 import type { DataMove, SwitchTarget } from '../../../state/records/data-switch.ts';
@@ -57,8 +58,8 @@ export const hasPlacingBegun = (moves: readonly DataMove[], target: number): boo
   moves.some((move) => move.target === target && move.role === 'place' && move.state !== 'pending');
 
 /**
- * Trusts only the staged or retained side of the move. The engine recreates a missing live folder when someone starts a
- * container by hand.
+ * Whether an interrupted rename took effect. It judges by the staged or retained end of the move, never by the live
+ * one, because the engine recreates a missing live folder when someone starts a container by hand.
  */
 async function wasRenamed(mover: DataMover, move: DataMove, signal: AbortSignal): Promise<boolean> {
   const [from, to] = [await mover.findContents(move.from, signal), await mover.findContents(move.to, signal)];
@@ -104,7 +105,8 @@ export async function runMove(
   try {
     await mover.clearData(to, signal);
   } catch (error) {
-    // A share that refuses all writes stops a restore before it changes anything. Its rollback must not fail too.
+    // A network share that refuses all writes fails a restore before any data changes. The rollback must not fail too,
+    // so a destination that already has the right data counts as copied.
     if (await mover.hasSameData(from, to, signal).catch(() => false)) return save('copied');
     throw error;
   }

@@ -1,4 +1,5 @@
-// Puts the staged data under its declared names while no container uses it, or puts the previous data back.
+// The switch of a restore: moves the staged data to the stack's declared volumes and folders while no container uses
+// them. A rollback puts the previous data back.
 
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -46,7 +47,10 @@ function getSwitch({ record }: RestoreJournal): DataSwitch {
 const saveSwitch = (journal: RestoreJournal, change: Partial<DataSwitch>): void =>
   journal.save({ switch: { ...getSwitch(journal), ...change } });
 
-/** Afterwards the live locations hold the restored data, and their users are still stopped. It can be repeated. */
+/**
+ * Moves the restored data into the live volumes and folders. The containers that use them stay stopped. It can be
+ * repeated.
+ */
 export async function switchData(journal: RestoreJournal, signal: AbortSignal): Promise<DataSwitch> {
   if (!journal.record.switch) await beginSwitch(journal, signal);
   const { targets, moves } = getSwitch(journal);
@@ -223,11 +227,17 @@ const listLiveNames = (journal: RestoreJournal): readonly string[] => listLiveDa
 const findReach = (journal: RestoreJournal, signal: AbortSignal) =>
   findDataReach(journal.ctx, listLiveData(journal), signal);
 
-/** The containers of a Swarm stack's own node say nothing about its volumes. */
+/**
+ * Lists the containers that use the live data. Returns none for a Swarm stack, whose volumes may be on other nodes than
+ * the one that this context observes.
+ */
 const listUsers = async (journal: RestoreJournal, signal: AbortSignal): Promise<readonly ObservedContainer[]> =>
   journal.plan.volumeNodes ? [] : listDataUsers(journal.ctx, await findReach(journal, signal));
 
-/** Locks the other stacks out, then records and stops every user. After a crash it finds those that were started. */
+/**
+ * Locks the other stacks that use the data, then records and stops every container that uses it. A call after a crash
+ * also finds the containers that were started meanwhile.
+ */
 export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   const locations = listLiveNames(journal);
@@ -267,8 +277,9 @@ export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal
 }
 
 /**
- * The deploy then creates fresh containers and runs one-shot services again. A container with an anonymous volume stays,
- * because Compose finds that volume only through it.
+ * Removes the restored stack's own containers that use the data, so that the deploy creates fresh ones and runs
+ * one-shot services again. A container with an anonymous volume stays, because Compose finds that volume only through
+ * it.
  */
 async function removeOwnUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const hasAnonymousVolume = ({ mounts }: ObservedContainer): boolean =>
@@ -335,7 +346,10 @@ export async function dropDeployedUsers(journal: RestoreJournal): Promise<void> 
   saveSwitch(journal, { users: record.switch.users.filter((user) => !isDeployed(user)) });
 }
 
-/** Afterwards the live locations hold their previous data, and their users are still stopped. It can be repeated. */
+/**
+ * Moves the previous data back into the live volumes and folders. The containers that use them stay stopped. It can be
+ * repeated.
+ */
 export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { payloads } = requireArchiveTools(journal.ctx.deps);
   if (!journal.record.switch) return;
@@ -347,7 +361,8 @@ export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): 
     );
     if (added.length + (getSwitch(journal).undo?.length ?? 0) > 0) {
       await stopDataUsers(journal, signal);
-      // Do this before the moves, which may put the previous data of an enclosing folder at the same path.
+      // Remove the paths that the restore added before the undo moves run, because those moves may put the previous
+      // data of an enclosing folder at the same path.
       if (getSwitch(journal).undo?.every(({ state }) => state === 'pending'))
         for (const { from } of added) if (from.kind !== 'volume') await payloads.removePath(from, signal);
       await runMoves(journal, 'undo', signal);

@@ -1,4 +1,4 @@
-// Finds, stops and brings back the containers that use the data of a switch, whichever project they belong to.
+// Finds, stops and brings back the containers that use the data that a restore replaces, in whichever project they are.
 
 import { ENGINE_UNAVAILABLE_CODES } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -26,14 +26,14 @@ export interface DataReach {
 
 const TRANSIENT_CODES = new Set([...ENGINE_UNAVAILABLE_CODES, 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD']);
 
-/** Such a container transfers data for Windlass. It is never brought back. */
+/** Whether this is a helper container, which transfers data for Windlass. A stopped helper is never started again. */
 export const isHelper = ({ labels }: ObservedContainer): boolean => LABELS.helper in labels;
 
 const reachesPath = ({ paths }: DataReach, source: string): boolean =>
   source.startsWith('/') &&
   paths.some(({ path, within }) => isWithin(source, path) || (isWithin(path, source) && isWithin(source, within)));
 
-/** Adds the host paths of the volumes, and the other volumes that point to the same place. */
+/** Lists every way to reach the locations: their names, their host paths, and other volumes on the same storage. */
 export async function findDataReach(
   ctx: OperationContext,
   locations: readonly DataLocation[],
@@ -74,7 +74,7 @@ export const declaresData = (reach: DataReach, { services }: Desired): boolean =
       mayMountPath(service, (path) => reachesPath(reach, path)),
   );
 
-/** Lists the users in creation order, which puts a container after those that it depends on. */
+/** Lists the containers that use the data, in creation order, which puts each after those that it depends on. */
 export async function listDataUsers(ctx: OperationContext, reach: DataReach): Promise<readonly ObservedContainer[]> {
   const { stateDir } = ctx.deps.settings;
   const { containers } = (await ctx.observer.observe('all')).observed;
@@ -114,7 +114,10 @@ export function toDataUser(container: ObservedContainer): DataUser {
   };
 }
 
-/** Also turns the restart policies off: the engine starts even a stopped `restart: always` container when it boots. */
+/**
+ * Stops the containers and turns their restart policies off, because the engine starts even a stopped `restart: always`
+ * container when it boots.
+ */
 export async function stopUsers(
   ctx: OperationContext,
   users: readonly ObservedContainer[],

@@ -13,14 +13,20 @@ import { escapeTarGlob } from '../../backup/capture/data-location.ts';
 import { getProjectPath } from '../../stack-paths.ts';
 import { findFolderPayload } from '../plan/archived-paths.ts';
 
-/** The current `settings` count as well as the archive's, because the safety archive follows them. */
+/**
+ * The sources of a restore's exclusions. The stack's current backup `settings` count as well as the archive's, because
+ * the safety archive leaves out what they exclude.
+ */
 export interface Exclusions {
   readonly manifest: Manifest;
   readonly settings: BackupConfig;
   readonly stack: LoadedStack;
 }
 
-/** Older versions recorded the globs of a volume only in this sentence, which is therefore part of the stored format. */
+/**
+ * Returns the globs that the backup excluded from a payload. An older manifest has them only in a sentence of
+ * `notCaptured`, so the wording of that sentence is part of the stored format.
+ */
 export function listArchivedGlobs(
   { notCaptured }: Manifest,
   { kind, name, exclude }: PayloadRecord,
@@ -29,7 +35,10 @@ export function listArchivedGlobs(
   return exclude ?? notCaptured.flatMap((line) => (line.endsWith(suffix) ? line.slice(0, -suffix.length) : []));
 }
 
-/** A volume without a payload is rebuilt as a whole. */
+/**
+ * Lists the globs whose live files a restore keeps in the volume. A volume without a payload has none, because it is
+ * rebuilt as a whole.
+ */
 export function listVolumeExclusions({ manifest, settings }: Exclusions, volume: StagedVolume): readonly string[] {
   const kind = volume.anonymous ? 'anonymous' : 'volume';
   const payload = manifest.payloads.find((found) => found.kind === kind && found.name === volume.payload);
@@ -65,6 +74,6 @@ export function listFolderExclusions(
   );
 }
 
-/** In tar's globs, a wildcard also matches a leading dot. */
+/** Whether a glob excludes the path. As in tar, a wildcard also matches a leading dot. */
 export const isExcludedPath = (globs: readonly string[], path: string): boolean =>
   globs.some((glob) => matchGlob(`${glob}/**`.replace(/(^|\/)\.(?!\/)/g, '$1_'), path.replace(/(^|\/)\./g, '$1_')));

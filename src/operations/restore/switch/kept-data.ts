@@ -14,8 +14,8 @@ export const toInnerLocation = (folder: string, path: string, kind: 'folder' | '
 });
 
 /**
- * Returns only the planned parts that may hold data now. A missing or empty one has nothing to lose, so the archive
- * fills it.
+ * Lists the parts of a volume or folder that the plan keeps for other stacks and that may hold data now. A missing or
+ * empty part has nothing to lose, so the archive fills it.
  */
 export async function listKeptData(
   deps: Dependencies,

@@ -39,13 +39,19 @@ export async function listDeletedFiles(
   return records;
 }
 
-/** The other files of the commit come from the host, belong to providers, or were generated for the restore. */
+/**
+ * Lists the files of the restore's commit that come from the archive. The commit's other files come from the host,
+ * belong to the stacks that provide a plug, or were generated for the restore.
+ */
 const listArchivedFiles = ({ made }: RestorePlan) => made.files.filter(({ blob, sealed }) => blob && !sealed);
 
 const isRestored = ({ folders }: RestorePlan, path: string): boolean =>
   folders.some((folder) => isWithin(path, folder.path));
 
-/** A replaced overlay folder has a new inode. If it is empty, it would look like the mount point of a missing disk. */
+/**
+ * Forgets the recorded inodes of the overlay folders that the restore replaced. Such a folder has a new inode, so if it
+ * is empty, it would look like the mount point of a missing disk.
+ */
 export function resetPins({ state, store }: Dependencies, plan: RestorePlan, targets: readonly SwitchTarget[]): void {
   const isReplaced = (location: string): boolean =>
     targets.some(({ live }) => live.kind !== 'volume' && isWithin(location, live.path));

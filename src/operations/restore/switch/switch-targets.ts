@@ -37,7 +37,7 @@ export interface SwitchPlan {
   readonly lines: readonly string[];
   /** Why a volume stays where it was staged, by its key. */
   readonly volumeObstacles: ReadonlyMap<string, string>;
-  /** The replaced volumes and folders that have excluded paths, but are no target. */
+  /** The volumes and folders whose excluded paths stay behind, because the restored data is mounted from elsewhere. */
   readonly unkept: readonly string[];
   /** The data of other stacks that stays as it is. `spared` has the volumes and folders that stay as a whole. */
   readonly kept: readonly KeptData[];
@@ -60,7 +60,7 @@ export function retainedPath(
   return { kind, path: `${within}/${name.replace(/^\./, '')}`, within };
 }
 
-/** Changes nothing. The context's source must serve the plan's commit. */
+/** Plans where the staged data goes, and changes nothing. The git source of `ctx` must serve the plan's commit. */
 export async function listSwitchTargets(
   ctx: OperationContext,
   plan: RestorePlan,

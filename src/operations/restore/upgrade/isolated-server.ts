@@ -1,4 +1,4 @@
-// Runs the old or the new server of an upgrade where no client can reach it.
+// Runs the old or the new PostgreSQL server of a database upgrade in a container that no client can reach.
 import { join, posix } from 'node:path';
 import { type Draft, editModel } from '../../../core/compose/edit-model.ts';
 import { type ComposeProject, type ComposeService, escapeDollars } from '../../../core/compose/project.ts';
@@ -95,8 +95,9 @@ export async function startIsolatedServer(
 }
 
 /**
- * Reaches the isolated old server with the programs of the new image, because only their dump makes up for what has changed
- * between the versions. The client has the old server's credentials and socket, so it logs in as a backup does.
+ * Starts a container of the new PostgreSQL image to dump the isolated old server, because only the new version's dump
+ * allows for what has changed between the versions. The container has the old server's credentials and socket, so it
+ * logs in as a backup does.
  */
 export async function startDumpClient(
   deps: Dependencies,
@@ -117,7 +118,7 @@ export async function startDumpClient(
     mountUpgradeData(project, upgrade, 'old');
     const definition = project.services[service] ?? {};
     for (const mount of definition.volumes ?? []) if (mount.target === oldLayout.mount) mount.read_only = true;
-    // The recipe finds the socket through a file in the data directory.
+    // The script that runs the dump finds the server's socket through a file in the data directory.
     definition.environment = {
       ...definition.environment,
       PGDATA: escapeDollars(join(oldLayout.mount, oldLayout.directory)),
@@ -153,7 +154,7 @@ export async function connect(
   } catch (error) {
     if (signal.aborted || !(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;
     const log = await Array.fromAsync(deps.engine.logs(container, { tail: LOG_LINES, signal }), ({ text }) => text);
-    // A message is published, so it takes only the name of a setting from the log.
+    // The error message is published, and the log may hold private data, so quote only the name of a setting from it.
     const [, setting] = /parameter "([\w.]+)"/.exec(log.join()) ?? [];
     const problem = setting ? `rejects the setting ${setting}` : 'does not start in an isolated container';
     throw refuseUpgrade(service, `PostgreSQL ${major} ${problem}`, log);

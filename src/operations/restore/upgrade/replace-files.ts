@@ -54,7 +54,10 @@ export type UpgradeJournal = RestoreJournal & { readonly plan: UpgradePlan };
 
 const SET_OWNER = 'chown -- "$1" /data && chmod -- "$2" /data';
 
-/** Goes from `begun` to `switched`. The project folder must have the new revision's files. */
+/**
+ * Dumps the old server, replays the dump in the new one and moves the new files into place (the phases `begun` to
+ * `switched`). The project folder must have the new revision's files.
+ */
 export async function replaceFiles(
   journal: UpgradeJournal,
   evaluated: EvaluatedStack,
@@ -182,7 +185,7 @@ async function readStarts(journal: UpgradeJournal): Promise<string | null> {
         .join();
 }
 
-/** Goes from `booted` to `switched`. It can be repeated. */
+/** Moves the verified new database files into place (the phases `booted` to `switched`). It can be repeated. */
 export async function switchFiles(journal: UpgradeJournal, signal: AbortSignal): Promise<void> {
   const { engine, store } = journal.ctx.deps;
   const { target, upgrade } = journal.plan;

@@ -35,7 +35,8 @@ export async function runUpgrade(journal: UpgradeJournal, options: UpgradeOption
   const { signal } = options;
   try {
     const { phase } = journal.record;
-    // The database has been down since the crash, and the old files bring it back sooner than a second replay.
+    // Roll back an upgrade that crashed during the replay. The database has been down since, and the old files bring it
+    // back sooner than a second replay.
     if (phase === 'staged')
       throw new Fault('UPGRADE_FAILED', 'the upgrade was interrupted before the rows were verified');
     if (phase === 'booted') await switchFiles(journal, signal);
@@ -71,7 +72,7 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
     upgrade: { service, image },
   } = plan;
   const verified = getRevisionVerification(ctx.deps, null, commit);
-  // The status would otherwise go on asking for the request that now runs.
+  // Mark the stack as held, or its status would go on asking for the upgrade request that is now running.
   const outcome = { kind: 'held', reason: `the upgrade ${journal.record.id} is not finished` } as const;
   updateStackStatus(ctx.deps, target, { evaluated: null, newest: commit, verified, outcome, failures: 0 });
   if (journal.record.phase === 'begun' && journal.record.safetyArchive === null) await takeSafetyArchive();
@@ -152,7 +153,7 @@ async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
     await rewriteAppliedFiles({ ctx, deps: ctx.deps }, evaluated);
     if (evaluated.diff.changes.length > 0) await deployForRestore(ctx, evaluated, 'heal', new AbortController().signal);
   } catch (error) {
-    // The old files are back, so this must not keep the stack from its next heal or commit.
+    // The old files are back, so a failed heal here must not keep the stack from its next heal or commit.
     journal.report(plan.target, `not healed yet: ${ctx.deps.redact(asFault(error, 'UPGRADE_FAILED').message)}`);
   }
 }

@@ -58,8 +58,9 @@ type Up = (input: {
 }) => Promise<void>;
 
 /**
- * Compose orders only the services of one call, and a forced call recreates all of them. So when some must be kept, the
- * others are only created at first, and a second call starts them all.
+ * Starts `services`, and recreates the `forced` ones. Compose orders only the services of one call, and
+ * `--force-recreate` applies to all of them. So if some containers must be kept, a first call only creates the others,
+ * and a second call starts them all.
  */
 async function runComposeUp(
   run: ConvergeRun,

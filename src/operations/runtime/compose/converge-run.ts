@@ -1,4 +1,4 @@
-// The state that the parts of one converge share.
+// The state that is shared by the steps of one converge, which applies a stack's diff to the engine.
 
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import type { Change } from '../../../core/diff/change.ts';

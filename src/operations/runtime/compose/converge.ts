@@ -42,8 +42,8 @@ export async function converge(run: ConvergeRun): Promise<void> {
 }
 
 /**
- * Compose waits only for the services of the same call. That leaves out those of earlier stages, and those that an
- * interrupted deploy has started.
+ * Waits until the dependencies of the changed services are healthy. Compose waits only for the services of the same
+ * `up` call, which leaves out those of earlier stages and those that an interrupted deploy has started.
  */
 async function waitForDependencies(
   run: ConvergeRun,

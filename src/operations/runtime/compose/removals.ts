@@ -9,13 +9,16 @@ import type { ConvergeRun } from './converge-run.ts';
 import { stopService } from './stop-service.ts';
 
 interface Removals {
-  /** These may be in the way of anything else. */
+  /** The containers that are removed before any other change, because they may be in its way. */
   readonly first: readonly Change[];
   /** The containers of undeclared services that stay until the migrations have completed, as after a rename. */
   readonly orphans: readonly Change[];
 }
 
-/** Scale-downs are in neither list, because they belong to the stage of their service. */
+/**
+ * Splits the diff's removals into those that come first and those that wait for the migrations. Scale-downs are in
+ * neither list, because they happen when their service is updated.
+ */
 export function splitRemovals(run: ConvergeRun, stages: readonly Stage[]): Removals {
   const { applied, diff } = run.evaluated;
   const early = stages
@@ -36,7 +39,10 @@ export function splitRemovals(run: ConvergeRun, stages: readonly Stage[]): Remov
   return { first: removals.filter((change) => !canWait(change)), orphans: removals.filter(canWait) };
 }
 
-/** A migration runs beside the old version by design, so only servers take data over. */
+/**
+ * Lists the containers whose data one of `services` is about to take over. One-shots take over nothing, because a
+ * migration runs beside the old version by design.
+ */
 function listPredecessors(run: ConvergeRun, services: readonly DesiredService[]): readonly ObservedContainer[] {
   const awaited = run.desired.services.flatMap(({ name }) => listAwaitedOneShots(run.desired, name));
   return services

@@ -7,7 +7,8 @@ import { hasField, readSetting } from '../../../core/state/service-fields.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 /**
- * These networks are removed before any container starts, because their name is ambiguous or Compose would reuse them.
+ * A network with one of these problems is removed before any container starts, because its name is ambiguous or Compose
+ * would reuse it.
  */
 const REMOVE_FIRST_CAUSES = new Set<Cause>(['network-duplicate', 'network-altered']);
 
@@ -53,7 +54,10 @@ export async function repairInPlace(run: ConvergeRun, removed: ReadonlySet<strin
   await applyRepairs(run, 'remove-network', detachAndRemove, ({ cause }) => REMOVE_FIRST_CAUSES.has(cause));
 }
 
-/** The stored fields may be masked, so anything beyond aliases comes from the model. Loading that can cost a Compose call. */
+/**
+ * Returns the settings with which a container joins a network. The stored service fields may have masked values, so
+ * anything beyond aliases is read from the Compose model. Loading the model can cost a Compose call.
+ */
 async function loadEndpoint(run: ConvergeRun, change: Change): Promise<Endpoint> {
   const { desired, containers } = run;
   const service = run.getService(change.service);

@@ -83,13 +83,16 @@ class Rollout {
       const failure = await this.#explain(error).catch(() => error);
       // If the cleanup fails too, the next diff finds the containers. The first error is the one to report.
       await this.#removeFailed(before).catch(() => {});
-      // If the old containers are broken too, the cause may lie elsewhere and retries disturb nobody, so do not limit
-      // them.
+      // A failure that is marked as start-first gets only limited retries. Leave it unmarked if the old containers are
+      // broken too, because the cause may then lie elsewhere, and retries disturb nobody.
       throw before.every(isBroken) ? failure : markStartFirst(failure);
     }
   }
 
-  /** If Compose has created the container and then failed, its command or its `post_start` hook is at fault. */
+  /**
+   * Reports a failed `up` as SERVICE_CRASHED if Compose had already created the new container, because the container's
+   * command or its `post_start` hook is then at fault.
+   */
   async #explain(error: unknown): Promise<unknown> {
     if (!(error instanceof Fault) || !['COMPOSE_FAILED', 'ENGINE_REFUSED'].includes(error.code)) return error;
     // A known reason, such as a full disk, lies with the host.
@@ -103,13 +106,16 @@ class Rollout {
     return (await this.#run.observeService(this.#name)).filter(({ id }) => !this.#known.has(id));
   }
 
-  /** Keeps the healthy containers of an earlier attempt, because those may have replaced old ones already. */
+  /**
+   * Removes the new containers of a failed batch. Healthy ones from an earlier attempt stay, because they may have
+   * replaced old containers already.
+   */
   async #removeFailed(before: readonly ObservedContainer[]): Promise<void> {
     for (const container of await this.#observeUnchecked()) {
       const isServing = container.state === 'running' && ['healthy', 'none'].includes(container.health);
       if (isServing && before.some(({ id }) => id === container.id)) continue;
       this.#run.note(`removing ${container.name}: the update failed, and the old containers keep running`);
-      // The deploy's own signal may be the reason for the failure.
+      // Use a fresh signal, because the abort of the deploy's own signal may be what failed the update.
       await stopService({ deps: this.#run.deps, signal: AbortSignal.timeout(CLEANUP_MS) }, [container], 'discard');
     }
   }

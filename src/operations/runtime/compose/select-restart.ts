@@ -8,8 +8,8 @@ import type { Dependencies } from '../../dependencies.ts';
 export const isRunning = ({ state }: ObservedContainer): boolean => state === 'running' || state === 'restarting';
 
 /**
- * Includes the running services that would lose their namespace, or that ask for it with `restart: true`. Throws
- * NOT_FOUND if the service has nothing to restart.
+ * Returns the containers to restart: the service's own, and those of running services that share its namespaces or
+ * depend on it with `restart: true`. Throws NOT_FOUND if the service has nothing to restart.
  */
 export function selectRestarted(
   deps: Dependencies,

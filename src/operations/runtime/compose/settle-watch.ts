@@ -44,7 +44,7 @@ export class SettleWatch {
       this.#earlierRestarts.set(id, recovering.has(id) ? detail.restartCount : earlier);
     }
     const health = assessHealth(desired, containers, applied, restarts, recovering, failedOneShots);
-    // If no heal brings a removed container back, the deploy has to fail, so that its retry does.
+    // If no heal brings a removed container back in time, fail the deploy, so that its retry creates the container.
     const removed = health.problems.filter(({ containerId }) => containerId === null);
     this.#missingSinceMs = removed.length === 0 ? null : (this.#missingSinceMs ?? nowMs);
     if (health.state !== 'waiting' || nowMs - (this.#missingSinceMs ?? nowMs) < MAX_MISSING_MS) return health;

@@ -1,4 +1,4 @@
-// Judges and starts a single service ahead of the rest of a deploy.
+// Assesses whether a single Compose service is available, and starts it ahead of the rest of a deploy.
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listLeavingWriters } from '../../../core/diff/leaving-writers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
@@ -12,7 +12,7 @@ import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
 import { stopPredecessors } from './removals.ts';
 
-/** Docker too takes a container as started once it has run this long. */
+/** A container that has run this long has left its restart loop. Docker uses the same threshold. */
 const PROVEN_MS = 10_000;
 
 /** Whether the container may be in a restart loop, in which it runs for a moment each time. */
@@ -44,7 +44,8 @@ export async function startService(
     (change) =>
       change.service === name ||
       (change.cause === 'service-removed' && whole.listContainersOf([change]).some(isInTheWay)) ||
-      // Also restart the services that follow this one. Once it is replaced, no later diff would show that this is due.
+      // Also restart the services that must restart with this one. Once it is replaced, no later diff would show that
+      // their restart is due.
       (change.cause === 'dependency-anew' && change.detail === name),
   );
   await stopPredecessors(whole, { services: new Set([name]), migrations: [] });

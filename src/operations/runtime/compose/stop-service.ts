@@ -50,7 +50,7 @@ export interface StopScope {
   };
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
-  /** Learns of each drain command or hook that has failed, which is also noted. */
+  /** Called for each drain command or hook that has failed. The failure also goes to `note`. */
   readonly onFailure?: (problem: string) => void;
   /** Without settings, no drain and no hook runs. */
   readonly stopSettings?: StopSettings | undefined;
@@ -107,8 +107,9 @@ export async function stopService(
 }
 
 /**
- * The engine completes a stop or pause whose request was cancelled. Without waiting for that, the caller's recovery
- * would find the container still running and skip it, and the container would then stay down.
+ * Runs a stop or pause, and waits for its end even if `signal` aborts, because the engine completes a cancelled request
+ * anyway. Otherwise the caller's recovery would find the container still running and skip it, and the container would
+ * then stay down.
  */
 export async function finishIfCancelled(
   signal: AbortSignal,

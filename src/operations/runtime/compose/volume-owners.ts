@@ -41,15 +41,18 @@ export function listPendingOwners(
 }
 
 /**
- * Returns a name under which the engine has the service's image. The copy of a stack runs the original's build by its
- * ID, so the copy's own tag does not exist.
+ * Returns a name under which the engine has the service's image. A stack that is copied from another, as in a drill,
+ * runs the original's built image by ID, so no tag exists under its own name.
  */
 function nameLocalImage({ index, images }: EvaluatedStack, { name, image }: DesiredService): string {
   const pin = images.pins[name];
   return (pin && !findObservedImage(index, image) && findPinnedImage(index, pin)?.id) || image;
 }
 
-/** The containers must exist by now, because creating one copies the image's owner onto an empty volume. */
+/**
+ * Sets the owner and mode of each volume. Its containers must exist by now, because creating a container copies the
+ * image's owner onto an empty volume.
+ */
 export async function applyOwners(run: ConvergeRun, pending: readonly PendingOwner[]): Promise<void> {
   const { deps, desired, signal, note } = run;
   for (const { owner, image, users = [] } of pending)

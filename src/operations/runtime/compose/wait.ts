@@ -36,7 +36,7 @@ export async function createContainerFault(
   });
 }
 
-/** A one-shot service that its restart policy starts again has not failed yet, as in Compose. */
+/** Waits until a one-shot service exits with code 0. As in Compose, it has not failed while Docker restarts it. */
 export async function waitUntilCompleted(run: ConvergeRun, service: string): Promise<void> {
   if (run.getService(service).replicas === 0) return;
   run.note(`waiting until ${service} has completed`);

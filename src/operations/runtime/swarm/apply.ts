@@ -128,9 +128,9 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
 }
 
 /**
- * Resuming an update whose tasks still fail takes another healthy replica down, so a commit that changes other services
- * must not do it. A retry of the same desired state may: either the operator asked for it, or the new tasks have stayed
- * up.
+ * Whether a service update that Swarm has paused must stay paused. Resuming it while its tasks still fail takes another
+ * healthy replica down, so a commit that changes other services must not do that. A retry of the same desired state
+ * may: either the operator asked for it, or the new tasks have stayed up.
  */
 function mustStayPaused(
   { store, clock }: Dependencies,
@@ -151,7 +151,10 @@ const createHaltFault = (
   code: HaltCode,
 ): Fault => new Fault(code, redact(describeHalt(observed, service, key, code).message), { data: { service: key } });
 
-/** Swarm may have halted an update of this deploy after a crash or a timeout, so that nothing has reported it yet. */
+/**
+ * Throws if Swarm has paused or rolled back an update that this deploy sent earlier. After a crash or a timeout of the
+ * deploy, nothing may have reported that yet.
+ */
 function assertNotHalted(deps: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
   const attempt = deps.store.attempt(stack.name);
   if (!isAttemptOf(attempt, stack)) return;
@@ -196,7 +199,10 @@ async function selectImage(
   return pin ? `${image}@${pin.id}` : registry.pinTag(image);
 }
 
-/** A service that has no platforms gets them only when its tasks are replaced anyway. */
+/**
+ * Returns the platforms (OS and CPU) to which Swarm limits the service's tasks. A running service without that limit
+ * gets it only when its tasks are replaced anyway.
+ */
 async function selectPlatforms(
   registry: RegistryImages,
   spec: ServiceSpec,
@@ -218,7 +224,10 @@ function hasSameTasks(spec: ServiceSpec, live: ServiceSpec, observed: ObservedSw
   return describe(spec) === describe(withNetworkNames(live, spec, observed));
 }
 
-/** Swarm replaces the tasks for any difference in their template, even for another order or an explicit default. */
+/**
+ * Reuses the live task template if the new one means the same. Swarm replaces the tasks for any difference in their
+ * template, even for another order or an explicit default.
+ */
 function keepTasks(spec: ServiceSpec, live: ServiceSpec, observed: ObservedSwarm, isForced: boolean): ServiceSpec {
   const { Placement = {} } = spec.TaskTemplate;
   const ForceUpdate = (live.TaskTemplate.ForceUpdate ?? 0) + (isForced ? 1 : 0);

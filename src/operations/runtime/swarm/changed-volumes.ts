@@ -9,14 +9,17 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
 const INSPECT_TIMEOUT_MS = 15_000;
 
-/** Makes no call unless a volume is new to the stack or its definition has changed. */
+/**
+ * Returns VOLUME_CHANGED if a node would keep a volume with another definition. It asks the nodes only about volumes
+ * that are new to the stack or whose definition has changed.
+ */
 export async function checkSwarmVolumes(deps: Dependencies, stack: EvaluatedStack): Promise<Fault | null> {
   const { swarm } = stack.index.observed;
   const { desired } = stack.resolved;
   if (!swarm || !desired.swarm || stack.diff.changes.length === 0) return null;
   const salt = deps.state.controller.salt.get() ?? '';
   const volumes = listUnprovenVolumes(desired, stack.applied?.desired, swarm, salt);
-  // A template stands for other names on each node.
+  // Skip a name with a Swarm template such as `{{.Node.ID}}`, which expands to other names on each node.
   const names = volumes.map(({ name }) => name).filter((name) => !name.includes('{{'));
   const copies = await inspectVolumes(deps, names);
   for (const volume of volumes) {

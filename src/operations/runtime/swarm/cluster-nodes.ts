@@ -14,7 +14,10 @@ export interface ClusterEngines {
   readonly unreachable: readonly string[];
 }
 
-/** Returns as soon as the `wanted` nodes are found, so that an unrelated node that is down causes no delay. */
+/**
+ * Asks each configured node for its Swarm node ID. Returns as soon as the `wanted` IDs are found, so that an unrelated
+ * node that is down causes no delay.
+ */
 export async function listClusterEngines(
   ctx: OperationContext,
   swarm: ObservedSwarm,
@@ -39,7 +42,10 @@ export async function listClusterEngines(
   return { contexts: new Map(contexts), unreachable: unreachable.toSorted() };
 }
 
-/** `subject` completes the message, as in `holds volume data`. */
+/**
+ * Creates the error for a Swarm node that Windlass cannot reach. The message starts with "Swarm node HOST SUBJECT",
+ * where `subject` is a phrase such as "holds volume data".
+ */
 export function createMissingNodeFault(
   swarm: ObservedSwarm,
   { unreachable }: ClusterEngines,
@@ -56,7 +62,10 @@ export function createMissingNodeFault(
   return new Fault('ENGINE_UNREACHABLE', message, { data: { ...data, unreachable } });
 }
 
-/** Throws SWARM_NODE_UNKNOWN, or ENGINE_UNREACHABLE if the node may be one that does not answer. */
+/**
+ * Returns the context of the configured node that has this Swarm node ID. If none has, throws SWARM_NODE_UNKNOWN, or
+ * ENGINE_UNREACHABLE if it may be a node that does not answer.
+ */
 export async function findNodeContext(
   ctx: OperationContext,
   swarm: ObservedSwarm,

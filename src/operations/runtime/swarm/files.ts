@@ -5,7 +5,10 @@ import { createMissingFileFault, type FileIds, listUnusedFiles } from '../../../
 import type { ObservedSwarm, SwarmFile } from '../../../core/swarm/objects.ts';
 import type { Swarm } from '../../../ports/swarm.ts';
 
-/** A name stands for its content, so a file that exists is reused. Returns the IDs of all files in the cluster. */
+/**
+ * Creates the stack's missing configs and secrets, and returns the IDs of all that the cluster has. The same name means
+ * the same content, so one that exists is reused.
+ */
 export async function createFiles(
   swarm: Swarm,
   desired: DesiredSwarm,
@@ -38,7 +41,10 @@ export async function createFiles(
   return ids;
 }
 
-/** `keep` is null for a stack whose services have been removed. Returns the names of the removed files. */
+/**
+ * Removes the stack's unused configs and secrets, and returns their names. `keep` is the desired state, or null for a
+ * stack whose services have been removed.
+ */
 export async function removeUnusedFiles(
   swarm: Swarm,
   namespace: string,

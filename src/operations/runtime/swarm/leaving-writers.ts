@@ -12,7 +12,10 @@ import type { RunContext } from '../stack-runtime.ts';
 import { waitUntilEnded } from './remove.ts';
 import { updateService } from './update-service.ts';
 
-/** Call this before any service is changed, so that a refusal takes nothing down. */
+/**
+ * Throws if a task that must give up its data is on a node that is down. Call this before any service is changed, so
+ * that a refusal takes nothing down.
+ */
 export function assertWritersReachable(observed: ObservedSwarm, transition: Transition): void {
   const lost = listLeavingWriters(observed, transition).find((task) => isOnDownNode(observed, task));
   if (!lost) return;
@@ -25,7 +28,10 @@ export function assertWritersReachable(observed: ObservedSwarm, transition: Tran
   );
 }
 
-/** Only the services of `updates` are stopped, because their update starts them again. The others are waited for. */
+/**
+ * Waits until the tasks that give up their data have ended. It stops only the services in `updates`, because their
+ * update starts them again.
+ */
 export async function stopLeavingWriters(
   deps: Dependencies,
   observed: ObservedSwarm,

@@ -16,7 +16,7 @@ import type { OperationContext } from '../../context.ts';
 import { type ClusterEngines, createMissingNodeFault, listClusterEngines } from './cluster-nodes.ts';
 
 export interface VolumeLocation extends VolumePlacement {
-  /** The context of the configured node, or the reason why there is none. */
+  /** The context of the configured node that holds the volume, or the reason why there is none. */
   readonly holder: OperationContext | Fault;
 }
 
@@ -27,7 +27,10 @@ export interface LocatedVolumes {
   readonly volumes: ReadonlyMap<string, VolumeLocation | Fault>;
 }
 
-/** `ctx` is that of the stack's node. A deployed service counts as it is, and any other as it is declared. */
+/**
+ * Finds the node of each volume and host folder that the stack mounts. `ctx` is the context of the stack's node. The
+ * deployed services decide, and the declared ones only for data that no deployed service mounts.
+ */
 export async function locateVolumes(
   ctx: OperationContext,
   desired: Pick<Desired, 'project' | 'swarm'>,
@@ -61,7 +64,7 @@ export async function locateVolumes(
   return { swarm, engines, volumes };
 }
 
-/** A volume whose contents cannot be seen counts as filled. */
+/** Tells for each node whether the volume or folder is missing, empty or filled there. Unreadable counts as filled. */
 export async function inspectCopies(
   { contexts }: ClusterEngines,
   name: string,

@@ -24,7 +24,9 @@ interface LoggedTask {
   readonly task: SwarmTask;
 }
 
-/** Includes the ended tasks that Swarm still keeps, because they explain a crash loop. */
+/**
+ * Reads the logs of the stack's tasks, including the ended ones that Swarm keeps, because they explain a crash loop.
+ */
 export async function readSwarmLogs(ctx: OperationContext, request: LogRequest): Promise<boolean> {
   const observed = await ctx.observer.observeSwarm();
   const services = selectServices(observed, request);
@@ -64,7 +66,7 @@ function createNoLogsFault(observed: ObservedSwarm, services: readonly SwarmServ
   return new Fault('NOT_FOUND', `${subject} has no task with a log: ${reason}`);
 }
 
-/** One unreadable task does not hide the others. */
+/** Reads the log of one task. A failure goes to `onFault`, so that one unreadable log does not hide the others. */
 const toLogSource = (
   { deps }: OperationContext,
   { name, task }: LoggedTask,
@@ -95,7 +97,7 @@ async function followLogs(
   let sources = first;
   try {
     for (;;) {
-      // Another process may have deployed the new tasks with other secrets.
+      // Load the secrets to redact again, because another process may have deployed the new tasks with other secrets.
       await hideKeptSecrets(ctx.deps, request.stack);
       for (const source of sources) {
         if (streams.has(source.task.ID)) continue;

@@ -1,5 +1,5 @@
-// Looks up the images of the services that one operation sends. Each is asked for once, so that services with one tag
-// get one image.
+// Looks up service images in their registries. One operation asks for each image only once, so that services with the
+// same tag get the same image.
 import type { Platform, RegistryImage } from '../../../core/swarm/platforms.ts';
 import type { Swarm } from '../../../ports/swarm.ts';
 
@@ -24,7 +24,7 @@ export class RegistryImages {
     return `${tag}@${found.digest}`;
   }
 
-  /** Returns none if the registry cannot tell, and Swarm then uses every node. */
+  /** Returns the image's platforms. The list is empty if the registry cannot tell, and Swarm then uses every node. */
   async readPlatforms(image: string): Promise<readonly Platform[]> {
     const deadline = AbortSignal.timeout(PLATFORMS_TIMEOUT_MS);
     try {

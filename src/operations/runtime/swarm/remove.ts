@@ -49,7 +49,10 @@ export async function waitUntilEnded(
   }
 }
 
-/** Old tasks hold these until the update has completed. A failure is only logged, because the stack is deployed. */
+/**
+ * Removes the networks, configs and secrets that the stack no longer declares. Old tasks use them until the update has
+ * completed. A failure is only logged, because the stack is deployed.
+ */
 export async function removeLeftovers(
   { swarm, redact }: Dependencies,
   desired: Desired,

@@ -11,7 +11,7 @@ import { assertCanReturn, returnServicesToNode } from './data/return-to-node.ts'
 import { updateService } from './update-service.ts';
 import { countRestarts, waitForTasks } from './wait-for-tasks.ts';
 
-/** Each returns null if the action does not affect the service. */
+/** How each action changes a service's spec. A function returns null if the action does not affect the service. */
 const EDITS: Readonly<Record<LifecycleAction, (spec: ServiceSpec) => ServiceSpec | null>> = {
   stop: toStoppedSpec,
   start: toStartedSpec,

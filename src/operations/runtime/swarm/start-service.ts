@@ -1,4 +1,4 @@
-// Judges and starts a single Swarm service ahead of the rest of a deploy.
+// Assesses whether a single Swarm service is available, and starts it ahead of the rest of a deploy.
 import { listSuccessors } from '../../../core/storage/service-uses.ts';
 import { isPaused } from '../../../core/swarm/halted-updates.ts';
 import { assessService } from '../../../core/swarm/health.ts';

@@ -47,7 +47,7 @@ export class SwarmRuntime implements StackRuntime {
     const sent = hasSameTarget(attempt, desired.digest, images?.updates ?? {}) ? attempt?.sentUpdates : undefined;
     const diff = diffSwarmStack(input, swarm, state.controller.salt.get() ?? '');
     const health = assessSwarmHealth(input, swarm, sent);
-    // A task's error may quote its command.
+    // Redact the messages, because a task's error may quote its command, which can hold a secret.
     return {
       diff: { ...diff, changes: diff.changes.map((change) => ({ ...change, detail: redact(change.detail) })) },
       health: {
@@ -57,7 +57,7 @@ export class SwarmRuntime implements StackRuntime {
     };
   }
 
-  /** Each node pulls for its own tasks. */
+  /** Windlass pulls and builds nothing for a Swarm stack, because each node pulls the images for its own tasks. */
   listRequiredImages(): RequiredImages {
     return { pull: new Map(), build: [] };
   }
@@ -66,7 +66,7 @@ export class SwarmRuntime implements StackRuntime {
     return observeSwarmImages(resolved.desired, requireSwarm(index.observed));
   }
 
-  /** Swarm rolls an update out after `apply` has returned. */
+  /** Swarm rolls an update out after `apply` has returned, so its delays extend only the wait for health. */
   estimateRollout({ resolved }: EvaluatedStack): ReturnType<StackRuntime['estimateRollout']> {
     const waitsMs = (resolved.desired.swarm?.services ?? []).map(({ spec }) => {
       const { Delay = 0, Monitor = 0 } = (spec['UpdateConfig'] ?? {}) as { Delay?: number; Monitor?: number };
@@ -102,7 +102,7 @@ export class SwarmRuntime implements StackRuntime {
     return this.#observer.observe([resolved.desired.project]);
   }
 
-  /** The cluster keeps the history of each replica, so one observation tells all. */
+  /** Keeps no state between health assessments, because Swarm itself keeps the history of each replica. */
   watchHealth(): (stack: EvaluatedStack) => Health {
     return (stack) => assessRollout(this.#deps, stack);
   }

@@ -19,7 +19,10 @@ const SCRIPT = 'chown "$1" "$3" && chmod "$2" "$3"';
 const FOUND_EXIT_CODE = 3;
 const SEARCH = `{ [ -z "$(find "$3" -user "$4" | { read -r path; echo "$path"; })" ] || exit ${FOUND_EXIT_CODE}; }`;
 
-/** `specs` are about to be sent. A volume that a deployed service mounts is left alone. */
+/**
+ * Sets the owners of the volumes that `specs` mount, before those specs are sent to Swarm. A volume that a deployed
+ * service already mounts is left alone.
+ */
 export async function applyVolumeOwners(
   deps: Dependencies,
   desired: Desired,

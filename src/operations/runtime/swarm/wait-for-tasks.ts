@@ -73,7 +73,10 @@ function findObstacle(observed: ObservedSwarm, before: SwarmService, action: Act
   };
 }
 
-/** Swarm treats a restart as an update, so `update_config.failure_action` applies to it. */
+/**
+ * Throws if Swarm has paused or rolled back the restart. Swarm treats a restart as an update, so
+ * `update_config.failure_action` applies to it.
+ */
 function assertRestartContinues(before: SwarmService, now: SwarmService, error: string | null | undefined): void {
   const { State, StartedAt, Message } = now.UpdateStatus ?? {};
   if (StartedAt === before.UpdateStatus?.StartedAt) return;

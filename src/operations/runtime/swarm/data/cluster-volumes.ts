@@ -26,7 +26,10 @@ export async function listVolumeUsers(
   return containers.filter(({ mounts }) => mounts.some(({ kind, name }) => kind === 'volume' && names.includes(name)));
 }
 
-/** The containers of a removed service end some time later, and Swarm keeps those of earlier tasks. Both hold a volume. */
+/**
+ * Removes a volume from a node once no task container holds it. The containers of a removed service end only some time
+ * later, and Swarm keeps the ended containers of earlier tasks, which are removed here.
+ */
 export async function removeNodeVolume(node: OperationContext, name: string, signal: AbortSignal): Promise<void> {
   const { engine, payloads, clock } = node.deps;
   if (!payloads) throw new Fault('USAGE', `this process has no access to the volumes of node ${node.node.name}`);
@@ -73,7 +76,10 @@ export async function listClusterVolumes(
   return { swarm, volumes, unsearched, unreachable };
 }
 
-/** A stack that was pruned has no record of its runtime. Returns null if its node manages no cluster. */
+/**
+ * Lists a project's Swarm volumes, or returns null if its node manages no cluster. This serves a pruned stack, which
+ * has no record of whether it ran on Swarm.
+ */
 export async function findClusterVolumes(
   ctx: OperationContext,
   project: string,
@@ -85,14 +91,17 @@ export async function findClusterVolumes(
   );
 }
 
-/** Swarm does not label a volume with its key. */
+/** Derives the volume's key in the Compose file from its name, because Swarm does not label a volume with its key. */
 function deriveKey(project: string, { name, isRestored }: ObservedVolume): string {
   if (!name.startsWith(`${project}_`)) return '';
   const rest = name.slice(project.length + 1);
   return isRestored ? rest.replace(/_g\d+$/, '') : rest;
 }
 
-/** Only for the temporary stack of a drill or a first boot, whose services have been removed. */
+/**
+ * Removes all volumes of a temporary stack, whose services must be gone. It is only for the stack of a drill or of a
+ * restore's trial start.
+ */
 export async function removeScratchVolumes(ctx: OperationContext, project: string, signal: AbortSignal): Promise<void> {
   for (const { holder, name } of (await listClusterVolumes(ctx, project, signal)).volumes)
     await removeNodeVolume(holder, name, signal);

@@ -1,5 +1,6 @@
-// Starts a service that is not pinned on the node of its data, as the rollback of a restore must. The service has an
-// extra constraint until its tasks are assigned. After a crash that constraint is drift, which the next deploy removes.
+// Starts a service on the node of its data although no placement constraint ties it there, as the rollback of a restore
+// must. The service has an extra constraint until its tasks are assigned. After a crash that constraint is drift, which
+// the next deploy removes.
 import { findPinnedNode, listConstraints, toNodeConstraint } from '../../../../core/swarm/constraints.ts';
 import type { ServiceSpec } from '../../../../core/swarm/objects.ts';
 import { hasSpecOf } from '../../../../core/swarm/replicas.ts';
@@ -29,7 +30,9 @@ export function keepServicesOnNode(
     return withConstraints(spec, [...listConstraints(spec), toNodeConstraint(id)]);
   }
 
-  /** Leaves the constraint if the tasks find no place. The deploy then reports why. */
+  /**
+   * Removes the extra constraint once the tasks have a node. If they get none, it stays, and the deploy reports why.
+   */
   async function removePin(id: string, spec: ServiceSpec, signal: AbortSignal): Promise<void> {
     for (const untilMs = clock.nowMs() + ASSIGN_TIMEOUT_MS; clock.nowMs() < untilMs; ) {
       await clock.sleep(POLL_MS, signal);

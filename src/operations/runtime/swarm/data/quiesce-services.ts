@@ -71,7 +71,7 @@ function findStopObstacle(swarm: ObservedSwarm, { ID, Spec, UpdateStatus }: Swar
     : null;
 }
 
-/** Changes nothing. Swarm cannot pause a task, so `pause` stops the service too. */
+/** Lists the services to stop for a backup, and changes nothing. Swarm cannot pause a task, so `pause` stops it too. */
 export async function planServiceQuiesce(
   ctx: OperationContext,
   project: string,
@@ -124,7 +124,10 @@ interface RestartOptions {
   readonly cancelWait?: AbortSignal;
 }
 
-/** It is idempotent and skips removed services. Returns the reason if a service that worked before does not come back. */
+/**
+ * Starts the services that a backup stopped. It is idempotent and skips removed services. Returns the error if a
+ * service that worked before does not come back.
+ */
 export async function restartServices(
   ctx: OperationContext,
   stack: string,
@@ -143,7 +146,8 @@ export async function restartServices(
   for (const start of starts) if (start.status === 'rejected') throw start.reason;
   options.onStarted?.();
   const fault = await waitUntilBack(ctx, stack, due, before, options);
-  // Swarm keeps a task whose node still meets the constraints, so removing the pin restarts nothing.
+  // Remove the temporary node constraints. That restarts nothing, because Swarm keeps a task whose node still meets the
+  // remaining constraints.
   const pinned = due.filter(({ service }) => service?.pin);
   const { services } = pinned.length > 0 ? await port.observe(signal) : before;
   for (const { id, service } of pinned) {
@@ -176,7 +180,7 @@ async function waitUntilBack(
       const entry = due.find(({ id }) => id === service.ID);
       if (!entry || isBack(swarm, service)) return false;
       if (!entry.wasFailing && !cancelWait?.aborted) return true;
-      // The pin must stay until the task has its node.
+      // The temporary node constraint must stay until Swarm has assigned the task to a node.
       return entry.service?.pin !== undefined && !listTasks(swarm, service.ID).some(({ NodeID }) => NodeID);
     });
     if (waiting.length === 0 && clock.nowMs() - backSinceMs >= STABLE_MS) return null;

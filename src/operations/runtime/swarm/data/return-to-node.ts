@@ -20,7 +20,10 @@ function findCurrentNodeId(swarm: ObservedSwarm, service: SwarmService): string 
   return ids.size === 1 ? [...ids][0] : undefined;
 }
 
-/** Returns null if the service need not or must not return, as when its new constraints select another node. */
+/**
+ * Returns the node on which a stopped service left its volumes. Returns null if the service need not or must not go
+ * back there, as when its new constraints select another node.
+ */
 function findDataNode({ nodes }: ObservedSwarm, stopped: ServiceSpec, started: ServiceSpec): SwarmNode | null {
   const constraints = listConstraints(started);
   if (getReplicas(started) !== 1 || findPinnedNode(nodes, constraints)) return null;
@@ -37,7 +40,10 @@ export function assertCanReturn(swarm: ObservedSwarm, stopped: ServiceSpec, star
   throw new Fault('VOLUME_AMBIGUOUS', message, { data: { volume, cause: 'no-node', cure } });
 }
 
-/** If the node is unavailable, Swarm places the service, as it does when the node of a running task fails. */
+/**
+ * Wraps the Swarm client, so that a service that is scaled up from 0 starts on the node of its local volumes. If that
+ * node is unavailable, Swarm places the service, as it does when the node of a running task fails.
+ */
 export function returnServicesToNode(deps: Pick<Dependencies, 'swarm' | 'clock'>): Swarm {
   const { swarm } = deps;
   return overrideSwarm(swarm, {

@@ -18,7 +18,7 @@ function getGraceMs({ Spec }: SwarmService): number {
   return typeof nanoseconds === 'number' ? nanoseconds / 1e6 : 0;
 }
 
-/** Makes no call if `edit` returns null. */
+/** Updates the service with the spec that `edit` returns. Sends nothing to Swarm if `edit` returns null. */
 export async function editService(
   { deps }: OperationContext,
   service: SwarmService,
@@ -63,7 +63,7 @@ export async function stopServices(
     }
     return undefined;
   }
-  // The orchestrator reacts to an update after the call has returned.
+  // Wait before the first check, because Swarm acts on an update only after the call has returned.
   await clock.sleep(POLL_MS, signal);
   for (let id = await findRemaining(); id !== undefined; id = await findRemaining()) {
     const service = services.find(({ ID }) => ID === id)?.Spec.Name ?? id;
