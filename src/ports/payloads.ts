@@ -9,7 +9,7 @@ import type { OpenCaptureOptions, StoredTree, TreeCapture } from './trees.ts';
 export type PayloadSource =
   | { readonly kind: 'volume'; readonly name: string }
   | ({ readonly kind: 'folder' } & PathSource)
-  /** It is read as a folder that holds only this file, and is restored as such a folder. */
+  /** A single file is read as a folder that holds only this file, and is restored as such a folder. */
   | ({ readonly kind: 'file' } & PathSource);
 
 interface PathSource {
@@ -73,7 +73,7 @@ export interface ReadPayloadOptions {
 
 export interface StagePayloadOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude' | 'onStall'> {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
-  /** A fingerprint that was just taken. It tells early that the data is too small or too large for a copy. */
+  /** A fingerprint that was just taken. Its size tells early that the data is too small or too large to be staged. */
   readonly scanned?: PayloadFingerprint | null;
 }
 
@@ -84,7 +84,7 @@ export interface FingerprintPayloadOptions extends Pick<ReadPayloadOptions, 'sig
   readonly since?: PayloadFingerprint | undefined;
 }
 
-/** A private copy of data that is still in use. It does not outlive this process. */
+/** A private copy, on disk, of a volume or folder that is still in use. It does not outlive this process. */
 export interface StagedPayload {
   /** Copies again what has changed, while the data is still in use. After a failure the copy is useless. */
   refresh?(signal: AbortSignal): Promise<void>;
@@ -114,8 +114,8 @@ export interface PayloadFingerprint {
   /** Whether a later backup may skip the data if it finds the same digest. Small data is simply read again. */
   readonly isReusable: boolean;
   /**
-   * Once this returns true, every write changes the digest, so a read that starts later is valid for as long as the
-   * digest stays the same. `Payloads.stage` includes such a barrier.
+   * Waits for a write barrier. Once this returns true, every write to the data changes the digest, so a read that
+   * starts later is valid for as long as the digest stays the same. `Payloads.stage` includes such a barrier.
    */
   awaitBarrier(): Promise<boolean>;
 }
@@ -186,9 +186,9 @@ export interface Payloads extends DataMover {
   stage?(source: PayloadSource, options: StagePayloadOptions): Promise<StagedPayload | null>;
   /** Returns null if the data cannot be scanned, or if a change to it might not show in its metadata. */
   fingerprint?(source: PayloadSource, options: FingerprintPayloadOptions): Promise<PayloadFingerprint | null>;
-  /** Like `read`, but reads at once. */
+  /** Like `read`, but reads the data to the local disk right away, so that it can be uploaded later. */
   hold?(source: PayloadSource, options: ReadPayloadOptions): Promise<HeldPayload>;
-  /** Lets restic walk the data on its node. After an obstacle, the caller reads a tar instead. */
+  /** Lets restic back up the data on its node. If this returns an `obstacle`, the caller reads a tar instead. */
   openCapture?(
     source: PayloadSource,
     options: OpenCaptureOptions,
@@ -220,8 +220,8 @@ export interface Payloads extends DataMover {
     options: WritePayloadOptions,
   ): Promise<PayloadWritten>;
   /**
-   * Does the same with a restic snapshot, and may also throw ARCHIVE_DAMAGED. If restic cannot run on the node, it
-   * throws PAYLOAD_NO_WAY with `needsRestic` as data.
+   * Like `write`, but from a restic snapshot, and it may also throw ARCHIVE_DAMAGED. If restic cannot run on the node,
+   * it throws PAYLOAD_NO_WAY with `needsRestic` as data.
    */
   writeTree?(tree: StoredTree, target: PayloadTarget, options: WritePayloadOptions): Promise<PayloadWritten>;
   /** Throws PAYLOAD_EXISTS if the name is taken. */

@@ -16,8 +16,8 @@ export interface PlaintextFiles {
   /** Writes the file durably. Only the owner can enter `directory`, but any user of a container can read the mounted file. */
   write(directory: string, file: PlaintextFile): Promise<void>;
   /**
-   * Changes with the file's content or mode, and reveals neither. Null when there is no such file. With `expected`, a
-   * remote node may confirm it from the start of the current pass.
+   * Returns a value that changes with the file's content or mode and reveals neither, or null if there is no such file.
+   * A remote node may confirm `expected` from what it reported at the start of the current reconcile pass.
    */
   fingerprint(path: string, expected?: string | null): Promise<string | null>;
   /** Removes everything below `directory` except the files in `keep`, and the directory itself if `keep` is empty. */

@@ -3,7 +3,9 @@
 import type { Source } from './source.ts';
 
 export interface PullRequestMirror {
-  /** Reads the fetched pull requests as well as the tracked branch. It cannot fetch or pin. */
+  /**
+   * Reads the fetched pull requests as well as the tracked branch. Its own `fetch` and `pin` methods are not usable.
+   */
   readonly source: Source;
   /** Makes `commit` readable by fetching `ref`, unless it already is. Throws GIT_*. */
   fetch(ref: string, commit: string, signal: AbortSignal): Promise<void>;

@@ -10,7 +10,10 @@ export interface SourceSpec {
   readonly url: string;
   /** Branch, tag or full ref; empty for the default. An open source reports its choice here, a tag as a full ref. */
   readonly ref: string;
-  /** What was configured, if it led to a tag or to a default branch other than `main`. Stored to keep that choice after a restart. */
+  /**
+   * The configured ref, if it resolved to a tag or to a default branch other than `main`. It is stored so that a
+   * restart makes the same choice.
+   */
   readonly requestedRef?: string;
 }
 
@@ -28,7 +31,7 @@ export interface SignedObject {
   readonly oid: string;
   readonly type: 'commit' | 'tag';
   readonly bytes: Uint8Array;
-  /** See `ListedTag`. The statement index sets it. */
+  /** For a tag that no ref has under its own name, the ref that points to it. The index of signed tags sets it. */
   readonly ref?: string | undefined;
 }
 
@@ -56,9 +59,9 @@ export interface Source {
   descends(descendant: string, ancestor: string): Promise<boolean>;
   list(commit: string): Promise<Listing>;
   /**
-   * Lists a pinned commit, whose files `blob` then reads, and fetches it if necessary. After `waitMs` it throws while
-   * the fetch goes on. A failure is tried again after the next `fetch`. Returns null if the source has no access to
-   * submodules.
+   * Lists a submodule's files at its commit, which it fetches if necessary, so that `blob` can read them. After
+   * `waitMs` it throws while the fetch goes on. A failure is tried again after the next `fetch`. Returns null if the
+   * source has no access to submodules.
    */
   submodule?(pin: SubmodulePin, waitMs?: number): Promise<Listing | null>;
   /** Throws GIT_TOO_LARGE above `maxBytes`. */

@@ -30,7 +30,9 @@ export interface StatusReader {
   fetch(ref: string, remote?: string): Promise<FetchedStatus>;
   /** Returns the fingerprint of the key that signed the document, or null if the signature is invalid. */
   identifySigner(status: SignedStatus): string | null;
-  /** The fingerprints that the operator or an earlier reading pinned. */
+  /**
+   * Lists the fingerprints of the controller keys that this clone trusts, as set by the operator or an earlier read.
+   */
   listPinnedKeys(ref: string): Promise<readonly string[]>;
   /** The highest sequence number seen from this key, or 0. */
   readSequence(ref: string, key: string): Promise<number>;

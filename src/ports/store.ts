@@ -69,7 +69,7 @@ export interface Store {
     readonly limit?: number;
   }): readonly StackEvent[];
   putRun(run: RunRecord): void;
-  /** Without `stack` and `outcome`, it omits the runs of temporary copies. */
+  /** Lists runs. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
   runs(filter: {
     readonly stack?: string;
     readonly limit?: number;

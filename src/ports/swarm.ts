@@ -4,7 +4,7 @@ import type { NamedSpec, ObservedSwarm, ServiceSpec, SwarmService, SwarmTask } f
 import type { RegistryImage } from '../core/swarm/platforms.ts';
 import type { LogLine, LogOptions } from './container-engine.ts';
 
-/** Asked before each use of a manager. */
+/** Checks, before each use of a Swarm manager, that it belongs to the cluster that is recorded for the node. */
 export interface ClusterCheck {
   /** Whether a cluster is recorded for the node. */
   isKnown(): boolean;

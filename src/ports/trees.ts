@@ -27,9 +27,12 @@ export interface TreeRepository {
 }
 
 export interface OpenCaptureOptions {
-  /** Nothing may prune it until the manifest that names the new snapshot is stored. */
+  /** The repository to write to. Nothing may prune it until the manifest that names the new snapshot is stored. */
   readonly repository: TreeRepository;
-  /** Names the stack, its node and the place, such as `shop@edge/volume/data`. Its newest snapshot is the parent. */
+  /**
+   * Names the stack, its node and the volume or folder, such as `shop@edge/volume/data`. restic compares the data with
+   * the newest snapshot of the same place.
+   */
   readonly place: string;
   /** The snapshot's tags. */
   readonly tags: readonly string[];
@@ -66,8 +69,8 @@ export interface TreeCapture {
   /** Makes one pass, which reads only what has changed since the pass before it, or since the last backup. */
   copy(options: CopyTreeOptions): Promise<void>;
   /**
-   * Says that scans around a write barrier have found no change during the last pass. The next pass can then trust
-   * every timestamp, although the data was in use.
+   * Tells the capture that the data did not change during the last `copy`, as scans of its metadata before and after a
+   * write barrier have shown. The next `copy` can then trust every timestamp, although the data was in use.
    */
   confirmUnchanged(): void;
   /** Uploads what was held back during a downtime, and stores the snapshot of the last pass, and of no other. */
@@ -79,7 +82,9 @@ export interface TreeCapture {
 /** A snapshot that has the tree ID of the signed manifest. */
 export interface StoredTree {
   readonly files: RepositoryFiles;
-  /** Its ID in these files. A copy's differs from the one in the manifest. */
+  /**
+   * The snapshot's ID in this repository. If it was copied from another one, that differs from the ID in the manifest.
+   */
   readonly snapshot: string;
   /** The node whose backups these files hold. No other remote node may read them. */
   readonly node: string;

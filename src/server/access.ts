@@ -24,12 +24,15 @@ export interface Access {
   readonly connections: Connections;
 }
 
-/** A proxy in front may use the Authorization header for itself, so a session counts whatever else is in there. */
+/**
+ * Identifies the caller by bearer token or session cookie. A reverse proxy may use the Authorization header for itself,
+ * so a session counts even if that header holds no valid token.
+ */
 function findCaller({ tokens, sessions }: Access, incoming: IncomingMessage): Caller | null {
   return tokens.find(incoming.headers.authorization) ?? sessions.find(incoming);
 }
 
-/** For use outside of the router, so it never throws. */
+/** Whether the request has a valid token or session. It is for use outside of the router, so it never throws. */
 export function isCaller(
   access: Access,
   incoming: IncomingMessage,
@@ -43,7 +46,10 @@ export function isCaller(
   }
 }
 
-/** Sets `caller`. Every method besides GET and HEAD is an action, which a reader is refused whatever the route. */
+/**
+ * Authenticates the request and sets `caller`. Every method besides GET and HEAD counts as an action, and is refused to
+ * a read-only caller whatever the route.
+ */
 export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
   const { tokens, limits, connections, addresses, failures, settings } = access;
   const limiter = new RateLimiter(limits.tokenRate);
@@ -79,7 +85,10 @@ export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
   };
 }
 
-/** `stacks` are the IDs that the action changes. Without any, it counts as one on the whole fleet. */
+/**
+ * Throws FORBIDDEN unless the caller has `role` for `stacks`, the IDs that the action changes. An empty list means the
+ * whole fleet.
+ */
 export function requirePermission(caller: Caller, role: AccessRole, stacks: readonly string[]): void {
   const who = caller.isPerson ? caller.name : `the token ${caller.name}`;
   if (!hasRole(caller, role))
@@ -93,7 +102,7 @@ export function requirePermission(caller: Caller, role: AccessRole, stacks: read
       );
 }
 
-/** With `needsOrigin`, it also refuses a request that does not say where it comes from. */
+/** Refuses a request from another site. With `needsOrigin`, also refuses one that does not say where it comes from. */
 export function refuseCrossSite(
   request: RequestContext,
   publicUrl: string | undefined,

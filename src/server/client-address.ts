@@ -11,7 +11,7 @@ const unmapIpv4 = (address: string): string => address.replace(/^::ffff:(?=\d+\.
 /** Some proxies append the client's port. */
 const stripPort = (entry: string): string => entry.replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2');
 
-/** A TCP socket that is closed has no address either. */
+/** Returns the peer's address. A Unix socket has none, but neither has a closed TCP socket, which yields `unknown`. */
 const getPeer = ({ remoteAddress, destroyed }: Socket): string =>
   unmapIpv4(remoteAddress ?? (destroyed ? 'unknown' : UNIX_PEER));
 
@@ -27,7 +27,10 @@ export class ClientAddresses {
       else if (address !== UNIX_PEER) this.#proxies.addAddress(address, getFamily(address));
   }
 
-  /** Each proxy appends its peer to X-Forwarded-For, so all that precedes the entries of trusted proxies may be forged. */
+  /**
+   * Returns the client's address: the last one in the chain that is not a trusted proxy. Each proxy appends its peer to
+   * X-Forwarded-For, so all earlier entries may be forged.
+   */
   find({ socket, headers }: IncomingMessage): string {
     let address = getPeer(socket);
     const forwarded = String(headers['x-forwarded-for'] ?? '').split(',');

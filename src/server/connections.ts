@@ -2,7 +2,10 @@
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
 
-/** A TLS socket wraps the accepted one, so only the client's address identifies both. Unix sockets have none. */
+/**
+ * Returns the key of a connection. A TLS socket wraps the accepted TCP socket, so only the client's address identifies
+ * both. A Unix socket has no address, and is its own key.
+ */
 const getKey = (socket: Socket): Socket | string =>
   socket.remoteAddress === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
 
@@ -28,7 +31,7 @@ export class Connections {
     this.#open.set(key, connection);
     socket.once('close', () => {
       if (this.#open.get(key) === connection) this.#open.delete(key);
-      // The response to a pipelined request emits no event if it has not started.
+      // End the requests here, because the response to a pipelined request emits no `close` if it has not started.
       for (const end of connection.requests) end();
     });
     if (this.#open.size <= this.#max) return;

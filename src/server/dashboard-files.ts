@@ -59,7 +59,7 @@ export function mountDashboard(router: Router, directory: string): void {
     if (request.req.header('If-None-Match')?.includes(file.etag)) return request.body(null, 304, headers);
     const encoding = accepts(request, { header: 'Accept-Encoding', supports: ['gzip'], default: 'identity' });
     const body = encoding === 'gzip' && file.gzipped.length < file.plain.length ? file.gzipped : file.plain;
-    // A Response would copy a buffer, and each slow client would hold its own copy.
+    // Send the file as a stream. A Response would copy a buffer, and each slow client would hold its own copy.
     const stream = new ReadableStream({
       start(controller) {
         controller.enqueue(body);

@@ -106,7 +106,8 @@ type Redact = (text: string) => string;
 export function spareEchoes(redact: Redact, url: string): Redact {
   const { pathname, searchParams } = new URL(url);
   const values = [...pathname.split('/').map((segment) => decodePercent(segment)), ...[...searchParams].flat()];
-  // Only a value that contains a whole secret is spared. Any other could cut a secret into unrecognisable parts.
+  // Only a URL value that contains a whole secret stays unredacted. Skipping any other could split a secret into parts
+  // that the redaction no longer recognizes.
   const echoes = [...new Set(values.flatMap((value) => [value, ...value.split('@')]))]
     .filter((value) => redact(value) !== value)
     .sort((a, b) => b.length - a.length);

@@ -19,8 +19,9 @@ export function createLanes({ callerTime, strangerTime }: Limits): Readonly<Reco
 }
 
 /**
- * The lane grants nothing: the router checks each request again when its turn has come. But a quick answer tells that a token is
- * right, so a wrong one is logged here, before its client can leave.
+ * Chooses the queue in which a request waits. That grants nothing: the router checks each request again when its turn
+ * has come. But a quick answer reveals that a token is right, so a wrong one is logged here, before its client can
+ * leave.
  */
 export function selectLane(access: Access, incoming: IncomingMessage): Lane {
   const [path = ''] = (incoming.url ?? '').split('?', 1);

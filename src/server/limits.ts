@@ -13,7 +13,7 @@ export interface TimeShare {
 }
 
 export interface Limits {
-  /** The webhook has a limit of its own. */
+  /** The largest request body. The webhook has a limit of its own. */
   readonly bodyBytes: number;
   readonly headerBytes: number;
   /** The time to send the headers, and to finish a TLS handshake. */
@@ -22,13 +22,13 @@ export interface Limits {
   readonly requestMs: number;
   /** A client that accepts no part of its response for this long is disconnected. */
   readonly stalledMs: number;
-  /** For each token and client address. */
+  /** The rate of requests for each pair of token and client address. */
   readonly tokenRate: Rate;
   /** For the failed authentications of each client address. */
   readonly failureRate: Rate;
-  /** For all requests with a valid token or session together. */
+  /** The share of the controller's time for all requests with a valid token or session together. */
   readonly callerTime: TimeShare;
-  /** For each of the other lanes. */
+  /** The share of time for each other kind of request: refused ones, health checks, webhooks and dashboard files. */
   readonly strangerTime: TimeShare;
   readonly connections: number;
   /** Authenticated requests in progress, streams included. */

@@ -95,7 +95,7 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     [toSeconds(drill?.ageMs)],
   ]),
   drill_failed: defineStackGauge('Whether the last restore drill failed.', ({ drill }) => [[drill?.hasFailed ?? null]]),
-  // Prometheus reserves the label `job` for the scrape.
+  // The job's name is in the label `name`, because Prometheus reserves the label `job` for the scrape.
   job_state: defineStackGauge(
     'The current state of each job. The value is always 1.',
     ({ jobs }) => jobs.map(({ name, state }) => [1, { name, state }]),

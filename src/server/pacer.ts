@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TimeShare } from './limits.ts';
 
-/** Only a client that sends requests without waiting for the answers has more than one. */
+/** Limits the waiting requests of one connection. Only a client that does not wait for answers has more than one. */
 const MAX_WAITING_PER_CONNECTION = 8;
 
 /** Node.js accepts, parses and sends outside of the measured time. This is about what that costs for one request. */
@@ -49,7 +49,8 @@ export class Pacer {
     this.#creditMs = Math.min(burstMs, this.#creditMs + (nowMs - this.#creditedAtMs) * share);
     this.#creditedAtMs = nowMs;
     if (this.#creditMs < 0) {
-      // One slow request, or a pause of the whole process, must not close the server for long.
+      // Cap the wait at one second, so that one slow request or a pause of the process does not close the server for
+      // long.
       this.#creditMs = Math.max(this.#creditMs, -1_000 * share);
       setTimeout(() => this.#scheduleTurn(), -this.#creditMs / share).unref();
       return;
@@ -61,7 +62,7 @@ export class Pacer {
       const next = this.#waiting.findIndex(({ socket }) => !socket.destroyed);
       for (const { start } of this.#waiting.splice(0, next < 0 ? this.#waiting.length : next + 1)) start();
     });
-    // Node.js runs all pending promise callbacks between two immediates.
+    // Charge the request's time in a second immediate. Node.js runs all pending promise callbacks between the two.
     setImmediate(() => {
       this.#creditMs -= performance.now() - startedAtMs + OVERHEAD_MS;
       this.#scheduleTurn();

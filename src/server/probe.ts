@@ -7,7 +7,10 @@ import type { SecretPorts } from './secret-reader.ts';
 import type { ServerSettings } from './settings.ts';
 import { createTlsServer } from './tls.ts';
 
-/** `held` is the running controller's address, which may be in use because a restart frees it. Throws LISTEN_FAILED. */
+/**
+ * Loads the certificate and binds the address, or throws LISTEN_FAILED. `held` is the running controller's address. It
+ * is no error if that one is in use, because a restart frees it.
+ */
 export async function probeServer(
   { listen: address, tls }: Pick<ServerSettings, 'listen' | 'tls'>,
   held: ListenAddress | null,

@@ -5,7 +5,10 @@ import { readAtMost } from '../core/async/read-at-most.ts';
 import type { ServerEnv } from './context.ts';
 import { HttpError } from './errors.ts';
 
-/** Handlers then read the body as usual. Hono's own limit works only if the adapter replaces the global Request. */
+/**
+ * Buffers a POST body of up to `maxBytes`, which handlers then read as usual. Hono's own body limit works only if its
+ * Node.js adapter replaces the global Request.
+ */
 export function limitBody(maxBytes: number): MiddlewareHandler<ServerEnv> {
   return async (request, next) => {
     const { url, method, headers, signal } = request.req.raw;

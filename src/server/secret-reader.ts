@@ -27,7 +27,10 @@ export interface SecretReader {
   refresh(): Promise<void>;
 }
 
-/** A problem is logged once and disables the value: it must not stop the controller, and deleting a file must revoke its token. */
+/**
+ * Reads the values of one token or webhook secret. An unreadable or invalid value is logged once and disabled: it must
+ * not stop the controller, and deleting a file must revoke its token.
+ */
 export function createSecretReader(
   source: SecretSource,
   kind: 'token' | 'secret',

@@ -65,7 +65,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const webhookSecret = settings.webhookSecret && createSecretReader(settings.webhookSecret, 'secret', ports);
   const readWebhookSecrets = (): readonly string[] => webhookSecret?.list() ?? [];
   const refreshSecrets = (): Promise<unknown> => Promise.all([tokens.refresh(), webhookSecret?.refresh()]);
-  // This reports problems and registers the values for redaction at the start.
+  // Read the tokens and secrets once at the start, to log their problems and register their values for redaction.
   await refreshSecrets();
   const router = createRouter(
     { app, version, log, redact, stop, forceStop, readWebhookSecrets, waitForWebhookTurn, openStream: streams.open },
@@ -127,13 +127,16 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
       const timer = setTimeout(() => connections.destroyAll(), CLOSE_GRACE_MS);
       await closed;
       clearTimeout(timer);
-      // The caller closes the state next.
+      // Wait for all remaining handlers, because the caller closes the state database next.
       await Promise.allSettled(actions.keys());
     },
   };
 }
 
-/** Other requests, such as health checks, need not wait for the disk of a token file. */
+/**
+ * Whether the request may carry a token or secret. Others, such as health checks, need not wait for the token files to
+ * be read again.
+ */
 const mayPresentSecret = ({ method, headers }: IncomingMessage): boolean =>
   method === 'POST' || headers.authorization !== undefined || headers.cookie !== undefined;
 

@@ -16,7 +16,7 @@ export const readBearerToken = (authorization: string | undefined): string | und
 export const createProof = (cookie: string, token: string): string =>
   createHmac('sha256', cookie).update(token).digest('hex');
 
-/** A value that several tokens share may do no more than each of them. */
+/** If several configured tokens have the same value, selects permissions that exceed those of none of them. */
 function selectNarrowest(callers: readonly Caller[]): Caller | null {
   const isWithin = ({ role, stacks }: Caller, other: Caller): boolean =>
     hasRole(other, role) && (!other.stacks || (stacks?.every((pattern) => other.stacks?.includes(pattern)) ?? false));

@@ -58,7 +58,8 @@ async function hashBody(
     for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
       size += chunk.length;
       if (size > MAX_BODY_BYTES) break;
-      // Anyone can send a large body with a wrong signature. The first chunk belongs to the request's own turn.
+      // Pace the hashing of each chunk, because anyone can send a large body with a wrong signature. The first chunk is
+      // covered by the wait that the request has already had.
       if (size > chunk.length) await waitForWebhookTurn(incoming);
       for (const verifier of verifiers) verifier.update(chunk);
     }

@@ -22,8 +22,9 @@ export const listActivities = (deps: LeaseDependencies, stack: string): readonly
   );
 
 /**
- * Leaves out an activity whose lease names this process although it no longer holds it, as after a release that could
- * not be stored. A stack's lease is taken over in that case too.
+ * Lists the stack's running backups, drills and rehearsals. It leaves out one whose lease names this process although
+ * the process no longer holds it, as after a release that could not be stored. A stack's lease is taken over in that
+ * case too.
  */
 export const listLiveActivities = (deps: LeaseDependencies, stack: string): readonly ActivityRecord[] =>
   listActivities(deps, stack).filter(
@@ -44,7 +45,7 @@ export const findActivityInTheWay = (
 export const suggestCancel = ({ stack, isCancellable }: Pick<ActivityRecord, 'stack' | 'isCancellable'>): string =>
   isCancellable ? `wait for it, or end it with \`windlass stack cancel ${stack}\`` : 'wait until it has ended';
 
-/** Throws LOCK_HELD. */
+/** Throws LOCK_HELD if another backup, drill or rehearsal needs the stack to stay unchanged. */
 export function assertNoActivityInTheWay(deps: LeaseDependencies, stack: string): void {
   const activity = findActivityInTheWay(deps, stack);
   if (activity)

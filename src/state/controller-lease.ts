@@ -1,4 +1,5 @@
-// The controller's claim on its state directory. Only a takeover ends it, so the controller outlasts a full disk.
+// The controller's claim on its state directory. It does not expire, and is lost only when another controller takes the
+// directory over, so the controller survives a full disk.
 import type { Clock } from '../ports/clock.ts';
 import { createLeaseLostFault, type LeaseGuard } from './lease-scope.ts';
 import type { State } from './state.ts';

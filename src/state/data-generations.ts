@@ -1,5 +1,5 @@
 // Names the volumes and folders into which a restore stages data, and tracks those that a stack uses in place of its
-// declared ones.
+// declared ones. Each restore numbers them, and such a numbered set is called a generation.
 
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
@@ -127,12 +127,13 @@ export function addGenerationCopies<File extends { readonly path: string; readon
   files: readonly File[],
   generation: Generation | null,
 ): readonly File[] {
-  // A first boot mounts the staged folders of another stack's tree, which have their files from the archive.
+  // Skip absolute paths. They belong to a restore's trial start (its first boot), which mounts the staged folders of
+  // another stack, and those have their files from the archive.
   const folders = Object.entries(generation?.folders ?? {}).filter(([, to]) => !to.startsWith('/'));
   return files.flatMap((file) => [
     file,
     ...folders.flatMap(([path, to]) =>
-      // A restore writes sealed files into the folder once, as data.
+      // Skip the files that came from the host and are encrypted in the archive. A restore writes those once, as data.
       !file.isSealed && isStrictlyWithin(file.path, path) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
     ),
   ]);

@@ -1,4 +1,5 @@
-// Remembers which dumps of a database have been replayed, and why its newest archive has none that is proven.
+// Remembers which dumps of a database were proven by a trial restore (a replay), and why its newest archive has no
+// proven dump.
 import type { DumpProblem, DumpProofs, ReplayedDump } from './records/dump-proof.ts';
 import type { State } from './state.ts';
 
@@ -14,7 +15,7 @@ const toId = ({ stack, service }: StackDatabase): string => `${stack}/${service}
 export const readDumpProofs = (state: State, database: StackDatabase): DumpProofs =>
   state.stack.dumpProofs.get(toId(database)) ?? { replayed: [] };
 
-/** By service. */
+/** Returns what is known about the dumps of each of the stack's databases, by service. */
 export const listDumpProofs = (state: State, stack: string): ReadonlyMap<string, DumpProofs> =>
   new Map([...state.stack.dumpProofs.entries(`${stack}/`)].map(([id, proofs]) => [id.slice(stack.length + 1), proofs]));
 
@@ -86,7 +87,7 @@ export function describeDumpProblem(service: string, { kind, reason }: Pick<Dump
   return `the dump of database ${service} does not restore, so the next backup takes its stopped files: ${reason}`;
 }
 
-/** Reads only the stored state. */
+/** Lists the stack's databases whose newest archive has no proven dump. It reads only the stored state. */
 export const listDumpProblems = (
   state: State,
   stack: string,

@@ -18,7 +18,10 @@ export type EventDelivery =
   /** The table dropped `missed` events, of any stack, before the subscriber read them. */
   | { readonly kind: 'gap'; readonly missed: number };
 
-/** What happens to a temporary copy is not stored: its drill or rehearsal reports the result for the live stack. */
+/**
+ * Stores an event, unless it concerns the temporary stack of a drill or rehearsal (`isCopy`), which reports its result
+ * for the live stack instead.
+ */
 export function publishEvent({ store, clock, redact, isCopy }: EventDependencies, event: NewEvent): StackEvent {
   const dated = { ...event, atMs: clock.nowMs(), message: redact(event.message) };
   return isCopy ? { ...dated, seq: 0 } : store.appendEvent(dated);

@@ -12,7 +12,7 @@ export interface FenceRules<Port> {
 
 type Method = (...args: unknown[]) => unknown;
 
-/** Each port gets one fence, however many contexts are built on it. */
+/** Caches the lease-checking wrapper of each port, so that it is wrapped once however many contexts use it. */
 const fences = new WeakMap<object, object>();
 
 const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [

@@ -6,7 +6,7 @@ import type { State } from './state.ts';
 export const findLastRestore = (state: State, stack: string): RestoreRecord | undefined =>
   listLastRestores(state).get(stack);
 
-/** By target. An upgrade keeps the data that the stack had, so it does not count. */
+/** Returns each stack's last successful restore. A database upgrade keeps the stack's data, so it does not count. */
 export const listLastRestores = (state: State): ReadonlyMap<string, RestoreRecord> =>
   new Map(
     state.request.restores

@@ -37,7 +37,7 @@ export function assertLeasesHeld(): void {
   for (const lease of listCurrentLeases()) lease.assertHeld();
 }
 
-/** A loss has the code of any other lock conflict, because callers handle both by trying again later. */
+/** Creates the error for a lost lease. Its code is that of any lock conflict, because callers retry both later. */
 export const createLeaseLostFault = (lease: string, message: string, help: string): Fault =>
   new Fault('LOCK_HELD', message, { data: { lostLease: lease, cure: help } });
 

@@ -22,7 +22,8 @@ export interface HeldLeases {
 }
 
 /**
- * Whether a process that may still be running works on the stack: it holds the lease, or has an activity in the way.
+ * Whether a process that may still be running works on the stack: it holds the lease, or runs a backup or rehearsal
+ * that needs the stack unchanged.
  */
 export const isLocked = (deps: LeaseDependencies, stack: string): boolean =>
   isLeaseHeld(deps, stack) || listActivities(deps, stack).some(({ isInTheWay }) => isInTheWay);

@@ -2,12 +2,15 @@
 import type { RunRecord } from '../core/status/event.ts';
 import type { Store } from '../ports/store.ts';
 
-/** The store keeps no more runs of a stack. */
+/** The store keeps at most this many runs of a stack. */
 const MAX_RUNS = 200;
 
 const isLive = ({ operation }: RunRecord): boolean => operation !== 'rehearsal';
 
-/** A backup that a deploy takes starts after that deploy, but is only a part of it. */
+/**
+ * Lists the newest runs, without those that a hook started. A backup that a deploy takes starts after that deploy, but
+ * is only a part of it.
+ */
 export const listOutermostRuns = (store: Store, stack: string): readonly RunRecord[] =>
   listLiveRuns(store, { stack, limit: 5 }).filter(({ trigger }) => trigger !== 'hook');
 

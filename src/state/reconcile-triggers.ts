@@ -3,7 +3,7 @@ import type { Store } from '../ports/store.ts';
 import type { ReconcileTrigger } from './records/reconcile-trigger.ts';
 import type { ControllerScope } from './scopes/controller.ts';
 
-/** The store's change counter ignores the writes of its own process. */
+/** Marks that this process has added a trigger itself, because the store's change counter ignores its own writes. */
 const withOwnTriggers = new WeakSet<ControllerScope>();
 
 export class ReconcileTriggers {

@@ -39,6 +39,8 @@ export function listOperationArchives(work: RequestOperation): readonly string[]
   return work.plan.archive === null ? [] : [work.plan.archive];
 }
 
-/** A clone, or a restore under another name, leaves its source as it is. */
+/**
+ * Lists the stacks that the operation changes. A clone, or a restore under another name, leaves its source as it is.
+ */
 export const listChangedStacks = (work: RequestOperation): readonly string[] =>
   work.operation === 'clone' || work.operation === 'restore' ? listRestoreTargets(work) : listOperationStacks(work);

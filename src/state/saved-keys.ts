@@ -4,7 +4,10 @@ import type { State } from './state.ts';
 const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: string })[]): readonly string[] =>
   values.map((value) => ('key' in value ? value.key : value.prefix));
 
-/** They describe this host's processes and deliveries, or belong with the ledger. */
+/**
+ * Lists the state keys that the controller's backup leaves out. They describe this host's processes and deliveries, or
+ * belong with the ledger.
+ */
 export const listUnsavedKeys = ({ controller, source, archive, notify, stack, activity }: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
@@ -25,7 +28,10 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     ...Object.values(notify),
   ]);
 
-/** The further ones change without any change to the fleet. */
+/**
+ * Lists the state keys whose changes do not cause a new backup: the unsaved ones, and those that change without any
+ * change to the fleet.
+ */
 export const listUnmarkedKeys = (state: State): readonly string[] => [
   ...listUnsavedKeys(state),
   ...toKeys([

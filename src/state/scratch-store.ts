@@ -15,7 +15,7 @@ const READ_METHODS: readonly PropertyKey[] = [
 
 export function createScratchStore(store: StateStore): StateStore {
   const own: Partial<StateStore> = {
-    // A stored result was resolved with secrets and host files, so it is neither reused nor replaced.
+    // The stored desired state was resolved with secrets and host files, so this view neither reuses nor replaces it.
     resolved: () => null,
     putResolved: () => {},
     ...bufferValues(store),

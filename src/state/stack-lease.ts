@@ -45,7 +45,9 @@ export class StackLease implements LeaseGuard {
   readonly #lost = new AbortController();
   readonly lost = this.#lost.signal;
   #heartbeat: NodeJS.Timeout | undefined;
-  /** Monotonic, so that a correction of the system time does not look like a pause. */
+  /**
+   * The time of the last renewal. It is monotonic, so that a correction of the system time does not look like a pause.
+   */
   #renewedAt = 0;
   #isReleased = false;
   #isLent = false;

@@ -36,7 +36,10 @@ export class State {
 
   /** The IDs of the restores that run in this process. Leases identify only the process, not the operation. */
   readonly runningRestores = new Set<string>();
-  /** Caches file digests (null if absent) by statement and path. Objects are immutable, and a lookup lists a whole tree. */
+  /**
+   * Caches the digest of a file (null if absent) at a signed commit or tag, by object ID and path. Git objects are
+   * immutable, and each lookup lists a whole tree.
+   */
   readonly statementFileDigests = new Map<string, string | null>();
   /** By object ID, until when the search for rejections and withdrawals skips a statement that it has examined. */
   readonly skippedStatements = new Map<string, number>();
@@ -103,12 +106,15 @@ export class State {
     return result;
   }
 
-  /** Tries again to store the changes that the disk did not take. */
+  /** Tries again to store the changes to the notification state that could not be written to disk. */
   flushNotify(): void {
     if (this.#unsavedNotify.size > 0) this.#writeNotify(new Map());
   }
 
-  /** What the disk does not take stays in memory, because a full disk is when notifications matter most. */
+  /**
+   * Stores changes to the notification state. If the write fails they stay in memory, because a full disk is when
+   * notifications matter most.
+   */
   #writeNotify(written: ReadonlyMap<string, unknown>): void {
     try {
       this.#store.putValues(new Map([...this.#unsavedNotify, ...written]));

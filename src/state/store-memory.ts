@@ -41,7 +41,7 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
 /** Makes whatever is now at the store's location count as the store. */
 export function forgetStore({ archive: { storeArchives } }: State, replica: string | undefined): void {
   const prefix = toPrefix(replica);
-  // This record keeps the archives from being derived again.
+  // Leave an empty record, so that `deriveArchives` does not rebuild the store's list from the records of past backups.
   storeArchives.put(prefix, []);
   for (const id of storeArchives.entries(prefix).keys()) if (id !== prefix) storeArchives.delete(id);
 }

@@ -1,4 +1,5 @@
-// Deletes the synthetic commits and archive pins that restored stacks no longer need.
+// Deletes what restored stacks no longer need: the synthetic commits that were built from their archives, and the pins
+// that protect those archives from retention.
 import type { Applied } from '../core/state/applied.ts';
 import { parseArchivePin } from './codecs/archive-pin.ts';
 import type { State } from './state.ts';

@@ -43,7 +43,8 @@ export const listUndeclaredApplied = (store: Store, fleet: LoadedFleet): readonl
 /** Also lists the undeclared stacks whose first deploy started but has not succeeded. */
 export function listUndeclaredInventory({ store, state }: StoredState, fleet: LoadedFleet): readonly Applied[] {
   const { installing } = state.stack;
-  // A first deploy writes its attempt next, so only one that crashed in between has none.
+  // A first deploy writes its attempt right after its `installing` record, so only one that crashed in between has no
+  // attempt. The first scan therefore reads those records too.
   const started = scanUndeclared(store, fleet, 'attempts', (position) => {
     const written = store.attemptsSince(position);
     return position === 0 ? { ...written, stacks: [...written.stacks, ...installing.ids()] } : written;

@@ -10,7 +10,9 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 
 export interface TransferHookOptions {
-  /** The ID of the request. If the request fails, the post phase that is still owed is ended under this ID. */
+  /**
+   * The ID of the request that runs the operation. If it fails, the post phase that it owes is finished after its end.
+   */
   readonly id: string;
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;

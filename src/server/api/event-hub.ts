@@ -38,7 +38,7 @@ export class EventHub {
 
   /** Resolves when the stream ends. Rejects if the state cannot be read, because silence would look like a quiet fleet. */
   async serve(stream: EventStream, subscription: Subscription): Promise<void> {
-    // Otherwise the first client would be sent every stack as a change.
+    // Refresh the summaries before the first client joins, or it would be sent every stack as a change.
     if (subscription.wantsSummaries && !this.#hasSummaryClient()) await this.#serving.summaries.refresh();
     const { promise: ended, resolve, reject } = Promise.withResolvers<unknown>();
     const latestSeq = this.#serving.getLatestEventSeq();
@@ -63,12 +63,12 @@ export class EventHub {
     return this.#clients.values().some((client) => client.wantsSummaries);
   }
 
-  /** Sends the events from `fromSeq` up to the one after which the subscription serves the client. */
+  /** Sends a client the past events after `fromSeq`, up to the point from which it gets live events. */
   #replay({ stream, stack, afterSeq: latestSeq }: Client, fromSeq: number): void {
     // The ID lets a client that is disconnected before its first event resume from here.
     const seq = Math.min(fromSeq, latestSeq);
     stream.send(createMessage('ready', { seq }, seq));
-    // The state directory was replaced, or the ID is another controller's.
+    // A client can be ahead of the newest event if the state directory was replaced, or its ID is another controller's.
     if (fromSeq > latestSeq) stream.send(createMessage('gap', { missed: 0 }));
     if (fromSeq >= latestSeq) return;
     let characters = 0;

@@ -52,7 +52,8 @@ class Api {
 
   async respond(route: Route, http: RequestContext): Promise<Response> {
     let request = await this.#readRequest(route, http);
-    // After the fetch, the address may stand for other stacks, so the permission is checked again too.
+    // Read the request again after a git fetch. The stack's name may now select other stacks, so the permission is
+    // checked again too.
     if (route.takesNewStack && (await this.#app.serving.fetchIfUnknown({ stack: request.stack }, request.call)))
       request = await this.#readRequest(route, http);
     if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
@@ -60,7 +61,8 @@ class Api {
       try {
         return await this.#respondWithProgress(route, request, http);
       } catch (error) {
-        // Only opening the stream throws, before the action starts. Readers that hold all streams must not block it.
+        // Fall back to a plain response if no stream can be opened, which is known before the action starts. Readers
+        // that hold all streams must not block an action.
         if (!(error instanceof HttpError)) throw error;
       }
     const handle = async () => {
@@ -154,11 +156,12 @@ class Api {
     };
     this.#runningActions++;
     try {
-      // An event for an unknown stack would make `windlass events` take it for a known one.
+      // Reject an unknown stack before the action is recorded, or `windlass events` would take it for a known one.
       for (const stack of stacks) await serving.requireStack(stack);
       await record();
       return await handle().catch(async (error: unknown) => {
-        // The client may be gone. The action's own error matters more than one of storing it.
+        // Record the failure, because the client may be gone. If that fails too, the action's own error is the one to
+        // throw.
         await record(getErrorMessage(error)).catch(() => {});
         throw error;
       });

@@ -37,7 +37,7 @@ export interface Session extends Permission {
 
 export type ApiError = ErrorBody;
 
-/** By operation ID. */
+/** The body of each route's response, by its OpenAPI operation ID. */
 export interface ApiResults {
   getSession: Session;
   getOpenApi: Readonly<Record<string, unknown>>;
@@ -69,7 +69,7 @@ export interface ApiResults {
   countRequests: ResultOf<App['requests']['count']>;
   getRequest: RequestView;
   listEvents: readonly StackEvent[];
-  /** It has only a stream. */
+  /** This route answers only with a stream of events, so it has no JSON body. */
   streamEvents?: never;
   reconcileFleet: ReconcileNowResult;
   reconcileStack: ReconcileNowResult;
@@ -102,7 +102,7 @@ export interface StreamMessages {
   output: JobOutput;
   /** The first message of the event stream. Every event after `seq` and every later change of a stack follows. */
   ready: { readonly seq: number };
-  /** Its ID is the event's `seq`. */
+  /** An event of a stack. The ID of the server-sent message is the event's `seq`. */
   event: StackEvent;
   stacks: { readonly changed: readonly StackSummary[]; readonly removed: readonly string[] };
   /** Events were skipped. `missed` is 0 if their number is unknown. */

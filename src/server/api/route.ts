@@ -22,12 +22,12 @@ export class JsonText {
 }
 
 export interface RouteRequest<Query, Body> {
-  /** Its methods never fetch: they use the controller's last fetch. */
+  /** The application's operations. They never fetch from git, but use the controller's last fetch. */
   readonly app: App;
   readonly caller: Caller;
   /** The ID of the stack that `{id}` in the path addresses, or '' if the path has none. */
   readonly stack: string;
-  /** Like `stack`, but with all copies of a declaration if the route `selectsCopies`. */
+  /** Like `stack`, but if the route has `selectsCopies`, a stack that runs on several nodes has an ID here for each. */
   readonly stacks: readonly string[];
   readonly params: Readonly<Record<string, string>>;
   readonly query: Query;
@@ -40,7 +40,7 @@ export interface RouteRequest<Query, Body> {
   readonly send?: EventStream['send'];
   /** Turns a stack's address into IDs. Throws NOT_FOUND if it is malformed, and USAGE if it is ambiguous. */
   readonly resolveAddress: (address: string, options?: AddressOptions) => Promise<readonly string[]>;
-  /** What a route's `cost` does, for a handler that is expensive only with some parameters. */
+  /** Limits and shares `work` as a route's `cost` does, for a handler that is expensive only with some parameters. */
   readonly share: <Result>(cost: Cost, work: () => Promise<Result>) => Promise<Result>;
 }
 

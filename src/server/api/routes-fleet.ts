@@ -6,7 +6,10 @@ import { Fault } from '../../core/fault.ts';
 import { text } from './parameters.ts';
 import { defineRoute, JsonText, type Route } from './route.ts';
 
-/** `npm run openapi` generates it. This module lies at another depth in a bundle than in src/ and dist/. */
+/**
+ * The OpenAPI document, which `npm run openapi` generates. It is located through package.json, because this module lies
+ * at another depth in a bundle than in src/ and dist/.
+ */
 export const OPENAPI_FILE = new URL('schemas/api/openapi.json', pathToFileURL(findPackageJSON(import.meta.url) ?? ''));
 
 const store = text('Read this replica instead of the main store.');

@@ -77,7 +77,7 @@ export const STREAM_ROUTES: readonly Route[] = [
       const { app, query, headers, events } = request;
       const afterSeq = parseLastEventId(headers.get('last-event-id')) ?? query.after;
       const stack = await resolveFilter(request);
-      // This reports an unknown stack.
+      // Read one event first, which throws for an unknown stack before the stream opens.
       if (stack !== undefined) await app.stacks.events({ stack, limit: 1 });
       return new StreamReply((stream) => events.serve(stream, { afterSeq, stack, wantsSummaries: query.stacks }));
     },

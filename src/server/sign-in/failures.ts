@@ -14,7 +14,10 @@ export const toLogDetail = (text: string): string => text.slice(0, MAX_DETAIL_LE
 
 export class Failures {
   readonly #refusals: RateLimiter;
-  /** Apart from the refusals, or requests without credentials could use up the rate and hide guesses among them. */
+  /**
+   * Limits the log lines about failed sign-ins. It is separate from `#refusals`, or requests without credentials could
+   * use up the rate and hide token guesses among them.
+   */
   readonly #lines: RateLimiter;
   readonly #reported = new WeakSet<IncomingMessage>();
   readonly #addresses: ClientAddresses;
@@ -28,7 +31,10 @@ export class Failures {
     this.#log = log;
   }
 
-  /** Throws a 429 beyond the rate. Only refusals count, so that a flood cannot lock out valid clients behind the same proxy. */
+  /**
+   * Counts a refused request, and throws a 429 if its address has too many. Only refusals count, so that a flood cannot
+   * lock out valid clients behind the same proxy.
+   */
   count(incoming: IncomingMessage): void {
     this.#refusals.take(this.#addresses.find(incoming));
   }

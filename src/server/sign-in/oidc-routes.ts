@@ -14,7 +14,9 @@ import { formatProviderId } from './sessions.ts';
 import type { SignInProblem } from './state.ts';
 
 const SIGN_IN_MS = 15 * 60_000;
-/** A route of the dashboard. It must fit into a cookie, where each character may take three. */
+/**
+ * Matches the dashboard page to open after the sign-in. It must fit into a cookie, where each character may take three.
+ */
 const RETURN_ROUTE = /^\/[!#-[\]-~]{0,1000}$/;
 
 interface PendingSignIn extends Challenge {
@@ -43,7 +45,10 @@ export function mountOidc(
   const openDashboard = (request: RequestContext, route: string, problem?: SignInProblem): Response =>
     request.redirect(`${oidc.baseUrl}/${problem ? `?signIn=${problem}` : ''}#${route}`, 303);
 
-  /** Returns null after logging a failure. That is no failed sign-in, so nobody is banned for the provider's outage. */
+  /**
+   * Calls the identity provider, and returns null after logging a failure. That is not logged as a failed sign-in, so
+   * fail2ban bans nobody for the provider's outage.
+   */
   const askProvider = <Result>(request: RequestContext, ask: () => Promise<Result>): Promise<Result | null> => {
     providerCalls.take(addresses.find(request.env.incoming));
     return ask().catch((error: unknown) => {

@@ -30,7 +30,7 @@ export function mountSession(router: Router, access: Access): void {
     if (!caller) {
       failures.report(request.env.incoming, WRONG_TOKEN);
       failures.count(request.env.incoming);
-      // After a 401, a browser would forget the password of such a proxy.
+      // Answer 403, because after a 401 a browser would forget its password for a proxy with Basic authentication.
       throw new HttpError('FORBIDDEN', WRONG_TOKEN, "use one of the controller's tokens");
     }
     const secure = settings.tls !== undefined || (request.req.header('Origin')?.startsWith('https:') ?? false);

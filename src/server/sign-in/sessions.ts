@@ -12,19 +12,27 @@ import type { Caller, RequestContext } from '../context.ts';
 import { DEFAULT_SESSION_MS, type OidcSettings, type ServerSettings } from '../settings.ts';
 import type { Tokens } from '../tokens.ts';
 
-/** No command can revoke a session that could not be stored, so it is short and there are few. */
+/**
+ * Limits for the sessions that are kept in memory because they could not be stored. No command can revoke those, so
+ * they are short and few.
+ */
 const UNSTORED_SESSION_MS = 60 * 60_000;
 const MAX_UNSTORED_SESSIONS = 100;
 
 export interface CookieScope {
   readonly secure: boolean;
-  /** Without it, the browser takes the folder of the request's URL, which is right behind any proxy. */
+  /**
+   * The cookie's path. By default the browser takes the folder of the request's URL, which is right behind any proxy.
+   */
   readonly path?: string;
 }
 
 export const formatProviderId = ({ issuer, clientId }: OidcSettings): string => `${issuer} ${clientId}`;
 
-/** Browsers share cookies between the ports of a host, and two controllers may be reached through tunnels. */
+/**
+ * Puts the port into the cookie's name. Browsers share cookies between the ports of a host, and two controllers may be
+ * reached through tunnels on the same host.
+ */
 function getCookieName({ headers }: IncomingMessage): string {
   return `windlass_session${/:\d{1,5}$/.exec(headers.host ?? '')?.[0].replace(':', '_') ?? ''}`;
 }
@@ -81,7 +89,8 @@ export class Sessions {
       this.#delete(request);
       this.#app.serving.sessions.add(toSessionId(cookie), session);
     } catch (error) {
-      // A full disk is an outage that people sign in to look at.
+      // Keep the session in memory instead, because a full disk is just the kind of outage that people sign in to look
+      // at.
       const message = `cannot store the session of ${name}, so it ends within an hour: ${getErrorMessage(error)}`;
       this.#log({ level: 'warning', message });
       this.#unstored.set(toSessionId(cookie), { ...session, untilMs: sinceMs + UNSTORED_SESSION_MS });

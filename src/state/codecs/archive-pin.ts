@@ -1,4 +1,5 @@
-// Writes and reads the reason for which an archive is pinned. The sentences are stored, so they must not change.
+// Writes and reads the reason for which an archive is pinned, which protects it from retention. The sentences are
+// stored, so they must not change.
 
 export type ArchivePin =
   /** The stack runs from the archive. */

@@ -28,7 +28,7 @@ export interface ActivityRecord extends Omit<Activity, 'isEnding'> {
 
 export interface Cancellation {
   readonly instance: string;
-  /** Work that has made way for a `remedy`, such as a rollback, is repeated afterwards. */
+  /** Who cancelled the work. A `remedy` is an urgent repair, such as a rollback, after which the work is repeated. */
   readonly by: 'operator' | 'remedy';
   readonly message: string;
 }

@@ -18,7 +18,7 @@ export interface LastBackup extends BackupResult {
   readonly durationMs: number;
 }
 
-/** A payload of the last backup. It stands for its volume or folder for as long as that has this fingerprint. */
+/** A payload of the last backup. The next backup may reuse it if the volume or folder still has this fingerprint. */
 export interface ReusablePayload {
   readonly fingerprint: string;
   /** The version that read the data. Another one may archive or check it differently. */
@@ -55,7 +55,7 @@ export interface StoredBackupSchedule {
   readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
-  /** An operator has cancelled a backup at this time, which used up the earlier slots. */
+  /** When an operator cancelled a backup. Scheduled backups that were due before this time are skipped. */
   readonly skipsUntilMs?: number;
 }
 

@@ -48,7 +48,7 @@ export interface CloneRecord {
   readonly hasFollowed?: boolean;
   /** After a failure, the restore that gives the source the data that the target wrote. */
   readonly returnRestore?: RestorePlan;
-  /** What became of that data, for display. Null if the target wrote nothing. */
+  /** What became of the data that the target of a failed move wrote, for display. Null if it wrote nothing. */
   readonly returned?: string | null;
   /** Set once a failed move has restarted its source. */
   readonly isUndone?: boolean;

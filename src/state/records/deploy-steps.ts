@@ -5,6 +5,6 @@ export interface DeployStep {
   readonly seq: number;
   readonly atMs: number;
   readonly stack: string;
-  /** Redacted. */
+  /** The line of progress, with secrets redacted. */
   readonly line: string;
 }

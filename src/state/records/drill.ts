@@ -12,10 +12,11 @@ export interface ActiveDrillRecord {
   readonly archives: readonly string[];
   /** The Compose projects that the drill may have created, in creation order. */
   readonly names: readonly string[];
-  /** The anonymous volumes that their containers had. */
+  /** The anonymous volumes that the containers of the drill's projects had. */
   readonly volumes?: readonly string[];
   /**
-   * The pin that each archive had before the drill, or null if it had none. Only earlier versions replaced those pins.
+   * The reason for which each archive was protected from retention before the drill, or null if it was not. Only a
+   * drill of an earlier version replaced that reason.
    */
   readonly pinsBefore: Readonly<Record<string, string | null>>;
   /** Set for `backups open`, which holds a lease for each of `names` instead of the node's drill lease. */
@@ -49,6 +50,6 @@ export interface StoredDrillSchedule {
   readonly nextMs: number;
   /** The time of the first backup that was seen. No drill was possible before it. */
   readonly backedUpAtMs?: number;
-  /** An operator has cancelled a drill at this time, which used up the earlier slots. */
+  /** When an operator cancelled a drill. Scheduled drills that were due before this time are skipped. */
   readonly skipsUntilMs?: number;
 }

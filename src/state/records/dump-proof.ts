@@ -3,7 +3,7 @@
 export interface ReplayedDump {
   /** The digest of the dump's blob. */
   readonly dump: string;
-  /** The digest of its definitions. */
+  /** The digest of the schema definitions in the dump. */
   readonly schema: string;
   /** The ID of the image whose server replayed it. */
   readonly image: string;
@@ -16,7 +16,7 @@ export interface DumpProblem {
    * - `files`: the newest archive has the server's files, because the dump or its replay failed.
    */
   readonly kind: 'unproven' | 'failed' | 'files';
-  /** It names no table, so it may be published. */
+  /** Why the dump is not proven. The text names no table, so it may be published. */
   readonly reason: string;
   readonly sinceMs: number;
 }
@@ -31,7 +31,9 @@ export interface DumpProofs {
   readonly problem?: DumpProblem;
 }
 
-/** Stored before the container of a proof is created, and deleted after its removal. */
+/**
+ * Records a container that test-restores a dump. It is stored before that is created, and deleted after its removal.
+ */
 export interface ActiveProof {
   readonly stack: string;
   /** On Swarm, this is the node of the database's task. */

@@ -21,5 +21,8 @@ export interface OverlayRecord {
   readonly preexisting: readonly string[];
 }
 
-/** By plaintext path. The digest is that of the ciphertext: a hash of the plaintext would let a reader test guesses. */
+/**
+ * The decrypted SOPS files on disk, by path. The digest is that of the ciphertext, because a hash of the plaintext
+ * would let a reader test guesses.
+ */
 export type DecryptedFiles = Record<string, { readonly digest: string; readonly fingerprint: string | null }>;

@@ -4,11 +4,11 @@ import type { RegistryUpdate } from '../../core/state/image-pin.ts';
 export interface ImageCheck {
   /** The time of the last check, or else when the schedule was first seen. */
   readonly checkedAtMs: number;
-  /** By service. */
+  /** The newer images that the registry has, by service. */
   readonly updates: Readonly<Record<string, RegistryUpdate>>;
   /** The images that the last check could not read. Each failure is reported only when it begins. */
   readonly failing: readonly string[];
-  /** Why they could not be read, redacted. */
+  /** Why the `failing` images could not be read, with secrets redacted. */
   readonly error?: string;
   /** The IDs of the deployed images that their registry lacks. Each is reported only once. */
   readonly unfollowed?: readonly string[];
@@ -27,7 +27,7 @@ export interface FetchedImage {
   readonly atMs: number;
 }
 
-/** The images of a stack's jobs, `pre_start` hooks and image mounts, which have no pin. */
+/** The images of a stack's jobs, `pre_start` hooks and image mounts, for which a deploy records no exact image ID. */
 export interface UnpinnedImages {
   readonly deployed: readonly string[];
   readonly previous: readonly string[];

@@ -30,9 +30,9 @@ export interface FinishedJob extends JobResult {
   readonly endedAtMs: number;
 }
 
-/** Only the holder of the job's lease writes it. */
+/** The stored state of one job. Only the holder of the job's lease writes it. */
 export interface JobRecord {
-  /** When the last scheduled run started. It has used all slots up to then. */
+  /** When the last scheduled run started. It counts for all scheduled times up to then. */
   readonly slotMs?: number;
   readonly running?: RunningJob | undefined;
   readonly last?: FinishedJob;
@@ -44,7 +44,9 @@ export interface JobRecord {
 /** What the controller last concluded from git about a job's schedule. */
 export interface JobPause {
   readonly reason: 'suspended' | 'undeclared' | null;
-  /** Another copy or controller may have run the slots up to this time. */
+  /**
+   * Scheduled runs up to this time are skipped, because another instance of the stack or controller may have run them.
+   */
   readonly skipsUntilMs: number;
 }
 

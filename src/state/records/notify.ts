@@ -5,7 +5,7 @@ import type { Notification } from '../../core/notify/notification.ts';
 export interface NotifyCursor {
   /** The last event that was examined. */
   readonly seq: number;
-  /** The warnings about backups that existed at first have been sent as one summary. */
+  /** Set once the backup warnings that already existed when notifications began have been sent as one summary. */
   readonly hasSummarized?: true;
 }
 

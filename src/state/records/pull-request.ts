@@ -12,13 +12,16 @@ export interface FollowedPullRequest {
   readonly number: number;
   readonly headCommit: string;
   readonly headRef: string;
-  /** The newest known commit of the tracked branch without the head. After a fast-forward, only this marks the base. */
+  /**
+   * The newest known commit of the tracked branch that does not contain the pull request's head. After a fast-forward
+   * merge, nothing else tells where the pull request's changes begin.
+   */
   readonly branchTip: string;
   /** Null until the pull request is merged. */
   readonly merge: { readonly commit: string; readonly seenAtMs: number } | null;
   /** When it was first seen closed without a merge. Absent while it is open. */
   readonly closedAtMs?: number;
-  /** A comment that exists must be updated even when no section is left. */
+  /** Whether Windlass has commented. That comment must be updated even when there is nothing left to report. */
   readonly hasComment: boolean;
   /** The web page, as the forge reports it. Older records lack this field. */
   readonly url?: string;

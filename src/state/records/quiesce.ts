@@ -8,7 +8,10 @@ export interface QuiescedContainer {
   readonly wasFailing?: true;
   /** Absent if a backup quiesced the container. */
   readonly by?: 'restart';
-  /** Set if `id` is that of a Swarm service. `pin` is a constraint that it has until its tasks are back. */
+  /**
+   * Set if `id` is that of a Swarm service. `pin` is a placement constraint that keeps the service on the node of its
+   * data until its tasks are back.
+   */
   readonly service?: { readonly name: string; readonly pin?: string; readonly wasStopped?: true };
 }
 /** Identifies the move that stopped a stack. Only that move may restart it. */

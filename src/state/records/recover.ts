@@ -8,7 +8,7 @@ import type { RestorePlan } from './restore-plan.ts';
 export interface RecoverStep {
   readonly stack: string;
   readonly target: string;
-  /** The targets of its providers. */
+  /** The other stacks of the recovery that this one needs, such as the provider of its database, by target name. */
   readonly needs: readonly string[];
   readonly restore: RestorePlan;
   /** Set if the target takes the place of `stack`, which is on another node. */
@@ -21,7 +21,7 @@ export type PlannedNetwork = RecordedNetwork & { readonly target: string };
 export interface RecoverPlan {
   /** The ID of a group archive or of a single stack's archive. */
   readonly archive: string;
-  /** The steps, ordered by their integrations alone. */
+  /** The steps, ordered only by which stack provides a plug for which. */
   readonly layers: readonly (readonly RecoverStep[])[];
   /**
    * The order in which the steps run, with every kind of dependency. It is excluded from the digest, so that approvals

@@ -12,7 +12,7 @@ export type SecretFingerprints = Readonly<Record<string, string | null>>;
 export interface HostFile {
   /** The absolute path on the host. */
   readonly path: string;
-  /** The path that it stands in for; null if the project names it by its absolute path. */
+  /** The repository path for which the overlay supplies the file. Null if the project names it by its absolute path. */
   readonly repositoryPath: string | null;
   readonly kind: 'env' | 'compose' | 'secret' | 'config';
 }

@@ -36,7 +36,7 @@ export interface RestoreOverrides {
 
 /** The secrets that were rotated after the backup keep their values. */
 export interface CurrentSecrets {
-  /** The stack whose scope has them. */
+  /** The stack whose vault scope has the current values. */
   readonly owner: string;
   /** The keys that get their archived value all the same. */
   readonly except: readonly string[];
@@ -71,7 +71,7 @@ export interface StagedVolume {
   readonly key: string;
   /** The Docker volume into which the data is staged. */
   readonly name: string;
-  /** The payload name, or null for an empty volume that the first boot fills. */
+  /** The payload name, or null for an empty volume that is filled during the restore's trial start (its first boot). */
   readonly payload: string | null;
   /** The value of the volume's Compose config-hash label. */
   readonly hash: string;
@@ -122,7 +122,7 @@ export interface RestorePlan {
   readonly stack: string;
   readonly target: string;
   readonly commit: string;
-  /** The synthetic commit to deploy. `commit` is its ID. */
+  /** The commit to deploy, which Windlass builds from the archive. `commit` is its ID. */
   readonly made: SyntheticCommit;
   /** The digest of the deployed target stack, or null if it is not deployed. */
   readonly live: string | null;
@@ -130,7 +130,7 @@ export interface RestorePlan {
   readonly followGit: boolean;
   readonly boot: Manifest['boot'];
   readonly restoreJobs: readonly string[];
-  /** Absent if the first boot starts every service. */
+  /** The services that the restore's trial start runs. Absent if it runs every service. */
   readonly bootOnly?: Variant['only'];
   /** Set if the replay goes past the indexes and constraints that cannot be built. */
   readonly skipsFailed?: true;
@@ -138,7 +138,10 @@ export interface RestorePlan {
   /** Present only for a Swarm stack. */
   readonly volumeNodes?: readonly VolumeNode[];
   readonly folders: readonly StagedFolder[];
-  /** The repository paths that go to the overlay although the target has no pin for them. Absent if there are none. */
+  /**
+   * The repository paths that are restored into the overlay although the target is not recorded as mounting them from
+   * there. Absent if there are none.
+   */
   readonly overlayPaths?: readonly string[];
   /** The volumes and folders into which the data is staged. */
   readonly generation: Generation;
@@ -148,11 +151,11 @@ export interface RestorePlan {
   readonly kept?: readonly KeptData[];
   /** The volumes that other stacks of the same recovery restore too, and may have created by then. */
   readonly jointVolumes?: readonly string[];
-  /** Present only for the copy of a drill or rehearsal. */
+  /** The data that is restored only in part. Present only for the temporary stack of a drill or rehearsal. */
   readonly parts?: readonly PartialPayload[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
-  /** Absent unless a secret was rotated. */
+  /** The secrets that keep their current values. Absent unless a secret was rotated after the backup. */
   readonly currentSecrets?: CurrentSecrets;
   readonly upgrade?: DatabaseUpgrade;
   /** The plan's description for display. It is excluded from the digest. */

@@ -53,15 +53,21 @@ export interface RestoreRecord {
   readonly transfer?: TransferProgress | null;
   /** The mounts that the stack had before the switch, without those whose data is replaced. */
   readonly liveUses?: readonly Use[];
-  /** Absent before the switch, and if an earlier version switched the stack to the staged names. */
+  /**
+   * The moves that put the restored data in place of the live data. Absent until they are planned, and if an earlier
+   * version mounted the staged volumes instead.
+   */
   readonly switch?: DataSwitch;
   /** The target takes over from a stopped stack. An outage does not roll it back, and a failure keeps what it wrote. */
   readonly isHandover?: true;
-  /** `due` until the data of a failed handover is archived. Null if no service had started. */
+  /** `due` until the data that a failed `isHandover` restore wrote is archived. Null if no service had started. */
   readonly rescue?: 'due' | { readonly archive: string } | null;
   /** When an upgrade began to stop the old server. */
   readonly downSinceMs?: number;
-  /** The IDs and start times of that server's containers, which must not change until the switch. */
+  /**
+   * The IDs and start times of the old database server's containers, which must not change until its files are
+   * replaced.
+   */
   readonly stoppedServer?: string;
   /**
    * What the replay of each database has failed at or gone past, by service. It names tables, so it is never published.

@@ -5,8 +5,8 @@ export interface RollbackRecord {
   /** The digest of the desired state that was rolled back. */
   readonly digest: string;
   /**
-   * `digest` without the digests that the desired state inherited, which it may lose once another revision runs. Absent
-   * in older records.
+   * The digest of the rolled back state, computed without the digests that it inherited from the revision deployed at
+   * the time. It may lose those once another revision runs. Absent in older records.
    */
   readonly ownDigest?: string;
   /** The digest of its deploy hooks, because a change to those is a fix too. Absent in older records. */
@@ -28,7 +28,7 @@ export interface RollbackRecord {
   readonly heldSinceMs?: number;
   /** Who asked for it, and when. `user` is the login name of someone who ran the command on the host. */
   readonly request?: { readonly trigger: string; readonly atMs: number; readonly user?: string };
-  /** No commit ends it, only `resume`. */
+  /** Set if no new commit ends the rollback, but only `windlass resume`. */
   readonly isHeld?: true;
   /** What failed, if the rollback was automatic. Absent in older records. */
   readonly cause?: { readonly service?: string; readonly isHook?: true };

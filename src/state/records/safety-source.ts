@@ -9,7 +9,10 @@ export interface SafetySource {
   readonly source: PayloadSource;
   /** The volume name or the path that the containers mounted, as the manifest's `mounts` name it. */
   readonly mounted: string;
-  /** The globs of the paths that are not read. Unlike those of the identity, they include the sealed files. */
+  /**
+   * The globs of the paths that are not read. Unlike `identity.exclude`, they include the host's env and secret files,
+   * which are archived separately and encrypted.
+   */
   readonly unread: readonly string[];
   readonly isForRestic: boolean;
   /** Whether git has files in it, which the deploy of the restored version may change. */

@@ -2,7 +2,10 @@
 import type { Layout, OmittedFile } from '../../core/self-backup/contents.ts';
 import type { FailingReplica } from './backup.ts';
 
-/** The first recovery kit creates it. A new state directory therefore never writes into the folder of a lost one. */
+/**
+ * Identifies the controller's own backups. The first recovery kit creates this record, so a new state directory never
+ * writes into the backup folder of a lost one.
+ */
 export interface SelfBackupRecord extends Pick<Layout, 'settingsPath' | 'workDir'> {
   readonly id: string;
   readonly generation: number;
@@ -12,7 +15,7 @@ export interface SelfBackupRecord extends Pick<Layout, 'settingsPath' | 'workDir
 
 /** The last backup in one store. */
 export interface BackupCopy {
-  /** Describes the state and the files that it holds. Empty if the store has no backup yet. */
+  /** A digest of the state and the files that the backup holds. Empty if the store has no backup yet. */
   readonly mark: string;
   readonly atMs: number;
   readonly omitted: readonly OmittedFile[];

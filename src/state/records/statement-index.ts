@@ -1,4 +1,4 @@
-// The index of the commits and tags that contain trust statements.
+// The index of the commits and tags that sign a request or policy file.
 
 /** The unverified index entry of one commit or tag. It is stored as JSON. */
 export interface StatementEntry {

@@ -6,11 +6,14 @@ import { Repository } from '../repository.ts';
 
 export function defineActivityScope(store: StateStore) {
   return {
-    /** By `toActivityId`. */
+    /** The running backups, drills and rehearsals, by `toActivityId`. */
     records: new Repository<ActivityRecord>(store, 'activity/'),
-    /** By the ID of the activity or job that should end. */
+    /** The requests to cancel running work, by the ID of the activity or job that should end. */
     cancellations: new Repository<Cancellation>(store, 'cancellation/'),
-    /** By stack, until when no backup starts, because the last one was cancelled for a remedy that has yet to begin. */
+    /**
+     * By stack, until when no backup starts, because the last one was cancelled for an urgent repair, such as a
+     * rollback, that has yet to begin.
+     */
     remedyTurns: new Repository<number>(store, 'remedy-turn/'),
   } as const;
 }

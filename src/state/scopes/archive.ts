@@ -27,12 +27,12 @@ export function defineArchiveScope(store: StateStore) {
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
     storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
-    /** The ID is `STORE LOCATION DIGEST`. */
+    /** The blobs that were found damaged. The ID is `STORE LOCATION DIGEST`. */
     damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
 
-    /** By stack. It outlives the stack, whose name may be used again. */
+    /** The history of each stack's retention. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
-    /** By commit ID. */
+    /** The commits that Windlass built from archives to deploy restored stacks, by commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
     /** The blobs of deployed synthetic commits that git lacks, in base64, by digest. Host files stay sealed. */
     restoredBlobs: new Repository<string>(store, 'restored-blob/'),

@@ -28,15 +28,15 @@ export function defineControllerScope(store: StateStore) {
     engines: new Repository<EngineRecord>(store, 'engine/'),
     /** The Swarm on which a node's Swarm stacks were deployed, by node. */
     clusters: new Repository<{ readonly id: string }>(store, 'cluster/'),
-    /** The ID is `NODE/IMAGE-ID`. */
+    /** The images that Windlass has pulled or copied to a node. The ID is `NODE/IMAGE-ID`. */
     fetchedImages: new Repository<FetchedImage>(store, 'fetched-image/'),
-    /** By trigger ID. */
+    /** The requests to reconcile now that the controller has yet to receive, by trigger ID. */
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */
     acknowledgedTriggers: new Repository<Pick<ReconcileTrigger, 'id' | 'atMs'>>(store, 'nudged/'),
     /** By stack, when someone asked a failing stack to try again. It is deleted once that reconcile has ended. */
     pendingRetries: new Repository<number>(store, 'retry-asked/'),
-    /** The newest ones of all stacks, oldest first. */
+    /** The newest progress lines of the deploys of all stacks, oldest first. */
     deploySteps: new SingleValue<readonly DeployStep[]>(store, 'deploy-steps'),
 
     selfBackup: new SingleValue<SelfBackupRecord>(store, 'self-backup'),
@@ -44,7 +44,7 @@ export function defineControllerScope(store: StateStore) {
     variables: new SingleValue<string>(store, 'self-backup-variables'),
     /** The files and folders of stacks that the backups hold. */
     savedPaths: new SingleValue<readonly string[]>(store, 'self-backup-paths'),
-    /** By the store's name in messages. */
+    /** The controller's last backup in each store, by the store's name in messages. */
     backupCopies: new Repository<BackupCopy>(store, 'self-backup-copy/'),
     kit: new SingleValue<KitRecord>(store, 'recovery-kit'),
     bootstrap: new SingleValue<BootstrapRecord>(store, 'bootstrap'),

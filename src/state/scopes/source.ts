@@ -23,13 +23,16 @@ export function defineSourceScope(store: StateStore) {
     statementIndexes: new Repository<StatementIndex>(store, 'trust-words/'),
     /** The names of discovered stacks, by their key in `LoadedFleet.changedNameRecords`. */
     nameRecords: new Repository<NameRecord>(store, 'project-name/'),
-    /** By the path of an encrypted file in the repository, or of a file on the host, with its node if it is on one. */
+    /**
+     * What a preview may know about each env file. The ID is the path of an encrypted file in the repository, or of a
+     * file on the host, with its node if it is on one.
+     */
     envOutlines: new Repository<EnvOutline>(store, 'env-outline/'),
     /** The pull requests that the controller reports on, by repository, branch and number. */
     pullRequests: new Repository<FollowedPullRequest>(store, 'pull-request/'),
     /** The last commit that was searched for merged pull requests, by repository and branch. */
     pullRequestScans: new Repository<string>(store, 'pull-request-scan/'),
-    /** Oldest first, by repository and branch. */
+    /** The direct pushes whose commit status can still change, oldest first, by repository and branch. */
     pushes: new Repository<readonly FollowedPush[]>(store, 'pushes/'),
     statusPublication: new SingleValue<StatusPublication>(store, 'status-publication'),
     /** The skipped projects and fleet errors that the controller has reported, for as long as they last. */

@@ -46,12 +46,15 @@ export function defineStackScope(store: StateStore) {
     uninstallPhases: define<readonly string[]>('uninstalling/'),
     /** Describes the data that an uninstall left on the stack's node, so that the stack does not start empty on another. */
     leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
-    /** It survives an uninstall, because the data does. */
+    /** Where the stack's services keep their data. The record survives an uninstall, because the data does. */
     storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
     externalNetworks: define<readonly RecordedNetwork[]>('external-networks/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),
-    /** The last mark of a moved stack on its engine, with the reason of its hold. That is null once it is removed. */
+    /**
+     * A stack that has moved away is marked on its old engine by a labelled volume. This is the last mark's ID and the
+     * reason of its hold. The reason is null once the mark is removed.
+     */
     retiredMarks: define<{ readonly id: string; readonly reason: string | null }>('retired-mark/'),
     /** The deployment before the current one, even if a rollback has rejected it. Its images are kept. */
     previous: define<{ readonly revision: string; readonly digest: string; readonly images?: ImagePins }>('previous/', {
@@ -65,8 +68,8 @@ export function defineStackScope(store: StateStore) {
       clearOn: 'always',
     }),
     /**
-     * For the hold that began at `sinceMs`: the last commit with the version that it keeps out, and a later commit that
-     * did not resolve.
+     * For a hold that keeps one version of the stack from being deployed, and that began at `sinceMs`: the last commit
+     * with that version, and a later commit that could not be resolved.
      */
     heldCommits: define<{ readonly sinceMs: number; readonly commit: string; readonly invalid?: string }>(
       'held-commit/',
@@ -83,7 +86,7 @@ export function defineStackScope(store: StateStore) {
     pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),
     /** The IDs of the images that were rolled back. They are not deployed as updates again. */
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
-    /** It survives an uninstall, because the images do. */
+    /** The images that were built for the stack. The record survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
     unpinnedImages: define<UnpinnedImages>('unpinned-images/', { clearOn: ['purge', 'drill-end'] }),
     /**
@@ -99,13 +102,16 @@ export function defineStackScope(store: StateStore) {
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */
     stopTimes: define<StopTimes>('stopped-at/'),
-    /** It survives an uninstall, because containers can. */
+    /** The secret values that the containers got, for redaction. They survive an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
     composeOutputs: define<readonly ComposeOutput[]>('compose-outputs/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
-    /** The last result of a commit of git that one of an archive replaced. Previews of a restored stack start from it. */
+    /**
+     * The desired state that was last resolved from git, kept when a restore replaces it with an archive's. Previews of
+     * a restored stack start from it.
+     */
     resolvedFromGit: define<Desired>('resolved-from-git/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
 
     /** Edited files that are already repaired, but whose containers have yet to be recreated. */
@@ -120,19 +126,20 @@ export function defineStackScope(store: StateStore) {
 
     /** Unfinished hook runs, by `runKey`. */
     hookRuns: define<HookState>('hook-run/', { isNested: true, clearOn: 'always' }),
-    /** The ID is `STACK/PHASE`. */
+    /** The post hooks that an operation still owes. The ID is `STACK/PHASE`. */
     openPhases: define<OpenPhase>('open-phase/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */
     hookLogs: define<StoredActionLog>('hook-log/', { isNested: true, clearOn: 'always' }),
 
-    /** The ID of these three is `STACK/JOB`. */
+    /** The state, log and pause of each job. The ID of all three is `STACK/JOB`. */
     jobs: define<JobRecord>('job/', { isNested: true, clearOn: 'always' }),
     jobLogs: define<string>('job-log/', { isNested: true, clearOn: 'always' }),
     jobPauses: define<JobPause>('job-pause/', { isNested: true, clearOn: 'always' }),
     /**
-     * Until when waiting work goes before the next slot. The ID is `STACK/command`, `STACK/backup` or `STACK/request`.
+     * Until when a waiting command, backup or request goes before the next scheduled run of the stack's jobs. The ID is
+     * `STACK/command`, `STACK/backup` or `STACK/request`.
      */
     jobWaiters: define<number>('job-waiter/', { isNested: true, clearOn: 'always' }),
 
@@ -140,18 +147,23 @@ export function defineStackScope(store: StateStore) {
     backupFailures: define<FailingBackup>('backup-failing/'),
     backupNeeds: define<BackupNeeds>('backup-needs/', { clearOn: 'always' }),
     lastBackups: define<LastBackup>('last-backup/'),
-    /** The ID is `STACK/SERVICE`. It survives an uninstall, because the archives do. */
+    /**
+     * Which dumps of a database were test-restored, by `STACK/SERVICE`. It survives an uninstall, as the archives do.
+     */
     dumpProofs: define<DumpProofs>('dump-proofs/', { isNested: true, clearOn: ['purge', 'drill-end'] }),
     reusablePayloads: define<readonly ReusablePayload[]>('reusable-payloads/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),
     quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
-    /** An older format stored only the move's ID. */
+    /** Marks a stack that a move has stopped. An older format stored only the move's ID. */
     moveMarkers: define<MoveMarker | string>('moving/'),
 
     /** Locates the stack's live data, so it must survive an uninstall. */
     generations: define<Generation>('generation/', { clearOn: ['drill-end'] }),
-    /** The stack whose secrets a first boot uses. It is stored so that jobs resumed after a crash use them too. */
+    /**
+     * The stack whose secrets the trial start of a restore uses. It is stored so that jobs that are resumed after a
+     * crash use them too.
+     */
     secretRedirects: define<string>('secrets-of/'),
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
     /** Newest first. */
