@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFile, realpath, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { unescape as decodePercents } from 'node:querystring';
 import { Fault } from '../../core/fault.ts';
 import { addExemptHost } from '../http/proxy.ts';
 import { redactor } from '../process/redact.ts';
@@ -78,7 +79,7 @@ export function readNetworkEnvironment(from: NodeJS.ProcessEnv = process.env): R
     if (value === undefined) continue;
     found[name] = value;
     const password = URL.parse(value)?.password;
-    if (password) redactor.add(decodeURIComponent(password));
+    if (password) redactor.add(decodePercents(password));
   }
   return found;
 }

@@ -182,3 +182,8 @@ it.each(Object.entries(DIRECT_CLIENTS))('%s: uses no proxy', async (_name, clien
   for (const scheme of ['http', 'https'])
     expect(await findRoute(client, `${scheme}://127.0.0.1`, variables)).toBe('direct');
 });
+
+it('accepts a proxy password with a percent sign that starts no escape', () => {
+  const env = { HTTPS_PROXY: 'http://user:50%zz-off-today@127.0.0.1:1' };
+  expect(readNetworkEnvironment(env)).toEqual(env);
+});
