@@ -1,5 +1,6 @@
 // Writes one archived volume or folder into new storage, from a tar or from a restic snapshot.
 import { basename } from 'node:path';
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
@@ -68,7 +69,8 @@ async function writeThroughOtherNode(
   const { payloads } = requireArchiveTools(ctx.unrouted.forNode(node).deps);
   const volume = {
     kind: 'volume',
-    name: `windlass-restore-${record.id}`,
+    // The ID of a move has an @, which the name of a volume must not have.
+    name: `windlass-restore-${sha256Hex(record.id).slice(0, 16)}`,
     labels: { [LABELS.restore]: record.id },
   } as const;
   const remove = (): Promise<void> => payloads.removeVolume(volume.name, AbortSignal.timeout(REMOVE_TIMEOUT_MS));
