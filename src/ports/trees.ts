@@ -10,8 +10,11 @@ export interface RepositoryFiles {
   /** For messages. */
   readonly url: string;
   getSize(path: string): Promise<number | null>;
-  /** Returns fewer bytes at the end of the file. */
-  read(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null>;
+  /**
+   * Returns fewer bytes at the end of the file. `into` is a buffer of at least `maxBytes`, which the store may fill and
+   * return a part of, instead of allocating one.
+   */
+  read(path: string, fromByte: number, maxBytes: number, into?: Uint8Array): Promise<Uint8Array | null>;
   /** Atomic and durable. */
   write(path: string, bytes: Uint8Array): Promise<void>;
   remove(path: string): Promise<void>;

@@ -9,6 +9,7 @@ import type { RemoteObjects } from '../archive/remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, retryTransient } from '../archive/remote/retry.ts';
 import type { UploadLimit } from '../archive/upload-limit.ts';
 import { nullIfMissing } from '../files/errno.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 
 /** restic writes packs of about 16 MiB. Files are held in memory, so this limits what a server can make us hold. */
 export const MAX_FILE_BYTES = 256 * 1024 * 1024;
@@ -34,18 +35,23 @@ export function openRemoteFiles(objects: RemoteObjects, root: string, storedFold
   return {
     url,
     getSize: (path) => objects.getSize(root + path),
-    read: (path, fromByte, maxBytes) =>
+    read: (path, fromByte, maxBytes, into) =>
       retryTransient(`cannot read ${url}${path}`, READ_RETRY, undefined, async (signal) => {
         const stream = await objects.stream(root + path, fromByte, signal, maxBytes);
         if (stream === null) return null;
         const chunks: Uint8Array[] = [];
         let sizeBytes = 0;
         for await (const chunk of stream) {
-          chunks.push(chunk);
-          sizeBytes += chunk.length;
-          if (sizeBytes >= maxBytes) break;
+          // After its deadline, an attempt must not write to `into`, which may have another use by then.
+          signal.throwIfAborted();
+          const wanted = chunk.subarray(0, maxBytes - sizeBytes);
+          if (into) into.set(wanted, sizeBytes);
+          else chunks.push(wanted);
+          sizeBytes += wanted.length;
+          collectBuffers(chunk.length);
+          if (sizeBytes === maxBytes) break;
         }
-        return Buffer.concat(chunks, Math.min(sizeBytes, maxBytes));
+        return into?.subarray(0, sizeBytes) ?? Buffer.concat(chunks);
       }),
     write: async (path, bytes) => void (await objects.write(root + path, bytes)),
     remove: async (path) => void (await objects.remove(root + path)),
@@ -65,7 +71,7 @@ export function openFolderFiles(root: string, uploadLimit?: UploadLimit): Reposi
   return {
     url: root,
     getSize: (path) => access('look up', path, readSize),
-    read: (path, fromByte, maxBytes) => access('read', path, (fullPath) => readRange(fullPath, fromByte, maxBytes)),
+    read: (path, ...range) => access('read', path, (fullPath) => readRange(fullPath, ...range)),
     write: (path, bytes) =>
       access('write', path, (fullPath) =>
         writeDurably(join(root, TEMP_FOLDER), fullPath, uploadLimit?.pace([bytes]) ?? bytes),
@@ -77,11 +83,17 @@ export function openFolderFiles(root: string, uploadLimit?: UploadLimit): Reposi
 
 const readSize = async (path: string): Promise<number | null> => (await stat(path).catch(nullIfMissing))?.size ?? null;
 
-export async function readRange(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null> {
+export async function readRange(
+  path: string,
+  fromByte: number,
+  maxBytes: number,
+  into?: Uint8Array,
+): Promise<Uint8Array | null> {
   const file = await open(path).catch(nullIfMissing);
   if (file === null) return null;
   try {
-    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(maxBytes, (await file.stat()).size - fromByte)));
+    const length = Math.max(0, Math.min(maxBytes, (await file.stat()).size - fromByte));
+    const bytes = into?.subarray(0, length) ?? Buffer.allocUnsafe(length);
     let filled = 0;
     while (filled < bytes.length) {
       const { bytesRead } = await file.read(bytes, filled, bytes.length - filled, fromByte + filled);

@@ -1,10 +1,10 @@
 // Serves a store's restic repository to restic, as its REST backend, for the length of one operation. A restic on this
 // host connects over loopback, and one in a helper container over the container's streams or a Unix socket. restic
 // thereby uses the store's own credentials, host keys, proxy, retries and encryption, and never sees them.
-import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHash, type Hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Server } from 'node:http';
-import { createServer as createHttp2Server, type Http2ServerRequest } from 'node:http2';
+import { createServer as createHttp2Server, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
@@ -24,6 +24,8 @@ const WINDOW_BYTES = 16 * 1024 * 1024;
 const MAX_STREAMS = 6;
 /** Large enough for nearly every pack. The part of a buffer that is never written to costs no memory. */
 const PACK_BUFFER_BYTES = 32 * 1024 * 1024;
+/** How much of an HTTP/2 reply may wait to be sent. */
+const SLICE_BYTES = 256 * 1024;
 
 type Request = IncomingMessage | Http2ServerRequest;
 
@@ -31,6 +33,8 @@ interface Reply {
   readonly status: number;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array | string;
+  /** Called once `body` has been sent, after which its memory may be used again. */
+  readonly onSent?: () => void;
 }
 
 export class RestBridge {
@@ -40,11 +44,10 @@ export class RestBridge {
   readonly #pending = new Set<Promise<Reply>>();
   #server: Server | null = null;
   #stream: Duplex | null = null;
-  /**
-   * Reusable buffers for uploads. Set only when serving a helper container, since `files` then keeps no pack's bytes
-   * after a write.
-   */
-  #packBuffers: Buffer[] | null = null;
+  /** Buffers for packs that are not in use. A new buffer for each pack would make V8 collect its whole heap each time. */
+  readonly #packBuffers: Buffer[] = [];
+  /** Set only when serving a helper container, since `files` then keeps no pack's bytes after a write. */
+  #reusesUploadBuffers = false;
   #checksPacks = true;
   /** Aborts with the store's first error. restic must then be stopped, because it would retry for 15 minutes. */
   readonly failure: AbortSignal = this.#failed.signal;
@@ -59,7 +62,7 @@ export class RestBridge {
     bridge.#server = createServer(async (request, response) => {
       const isAuthorized = bridge.#isAuthorized(request.headers.authorization ?? '');
       const reply = isAuthorized ? await bridge.#reply(request) : { status: 401 };
-      response.writeHead(reply.status, listHeaders(reply)).end(reply.body);
+      response.writeHead(reply.status, listHeaders(reply)).end(reply.body, reply.onSent);
     });
     await once(bridge.#server.listen(0, '127.0.0.1'), 'listening');
     return bridge;
@@ -84,29 +87,26 @@ export class RestBridge {
    * has verified them and no network lies between.
    */
   async serveSocket(path: string): Promise<void> {
-    this.#packBuffers = [];
+    this.#reusesUploadBuffers = true;
     this.#checksPacks = false;
     // While restic waits for the store, a timeout would only make it send the same pack again.
     this.#server = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, async (request, response) => {
       const reply = await this.#reply(request);
-      response.writeHead(reply.status, listHeaders(reply)).end(reply.body);
+      response.writeHead(reply.status, listHeaders(reply)).end(reply.body, reply.onSent);
     });
     await once(this.#server.listen(path), 'listening');
   }
 
   /** Answers HTTP/2, which restic speaks to rclone, until the stream ends. */
   serveStream(stream: Duplex): void {
-    this.#packBuffers = [];
+    this.#reusesUploadBuffers = true;
     this.#stream = stream;
     const settings = { initialWindowSize: WINDOW_BYTES, maxFrameSize: 1024 * 1024, maxConcurrentStreams: MAX_STREAMS };
     // The limit on memory is in megabytes, and counts the replies that wait to be sent.
     const maxSessionMemory = (MAX_STREAMS * MAX_FILE_BYTES) / 1e6 + 100;
     const server = createHttp2Server(
       { settings, maxSessionMemory: Math.ceil(maxSessionMemory) },
-      async (request, response) => {
-        const reply = await this.#reply(request);
-        if (!response.stream.destroyed) response.writeHead(reply.status, listHeaders(reply)).end(reply.body ?? '');
-      },
+      async (request, response) => sendInSlices(response, await this.#reply(request)),
     );
     server.on('session', (session) => session.setLocalWindowSize(WINDOW_BYTES)).emit('connection', stream);
   }
@@ -179,7 +179,8 @@ export class RestBridge {
     const fromByte = Number(first);
     const length = last === undefined ? null : Number(last) - fromByte + 1;
     if (length !== null && (length < 1 || length > MAX_FILE_BYTES)) return { status: 416 };
-    const body = await this.#files.read(path, fromByte, length ?? MAX_FILE_BYTES).catch((error: unknown) => {
+    const buffer = length !== null && length <= PACK_BUFFER_BYTES ? this.#takeBuffer() : undefined;
+    const body = await this.#files.read(path, fromByte, length ?? MAX_FILE_BYTES, buffer).catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'ARCHIVE_DAMAGED')) throw error;
       // The store has found the file damaged, so restic gets zeros. They fail restic's own check, after which it can
       // still salvage the other parts of a pack.
@@ -193,23 +194,28 @@ export class RestBridge {
       (isWholeFile && id !== undefined && sha256Hex(body) !== id);
     // A missing lock file is not damage, because its owner may release it at any time.
     if (isDamaged && !path.startsWith('locks/')) this.hasFoundDamage = true;
-    return body === null ? { status: 404 } : { status: isWholeFile ? 200 : 206, body };
+    if (body === null) return { status: 404 };
+    return { status: isWholeFile ? 200 : 206, body, onSent: () => buffer && this.#packBuffers.push(buffer) };
   }
 
   async #write(path: string, id: string | undefined, request: Request): Promise<Reply> {
     const length = Number(request.headers['content-length']);
     if (!(length <= MAX_FILE_BYTES)) return { status: 400 };
     const isPack = path.startsWith('data/');
-    const buffers = isPack && length <= PACK_BUFFER_BYTES ? this.#packBuffers : null;
-    const buffer = buffers?.pop() ?? Buffer.allocUnsafe(buffers ? PACK_BUFFER_BYTES : length);
+    const isReusable = this.#reusesUploadBuffers && isPack && length <= PACK_BUFFER_BYTES;
+    const buffer = isReusable ? this.#takeBuffer() : Buffer.allocUnsafe(length);
     const bytes = buffer.subarray(0, length);
-    const mustMatchName = id !== undefined && (this.#checksPacks || !isPack);
+    const hash = id !== undefined && (this.#checksPacks || !isPack) ? createHash('sha256') : null;
     // restic abandons its other uploads when one of its own steps fails. That is no error of the store.
-    if (!(await readBody(request, bytes)) || (mustMatchName && sha256Hex(bytes) !== id)) return { status: 400 };
+    if (!(await readBody(request, bytes, hash)) || (hash && hash.digest('hex') !== id)) return { status: 400 };
     await this.#files.write(path, bytes);
-    buffers?.push(buffer);
+    if (isReusable) this.#packBuffers.push(buffer);
     this.sentBytes += length;
     return { status: 200 };
+  }
+
+  #takeBuffer(): Buffer {
+    return this.#packBuffers.pop() ?? Buffer.allocUnsafe(PACK_BUFFER_BYTES);
   }
 }
 
@@ -219,14 +225,34 @@ const listHeaders = ({ headers, body = '' }: Reply): OutgoingHttpHeaders => ({
 });
 
 /**
- * Reads the request's body into `buffer`, and returns false unless it has exactly that length. It listens for events,
- * because an iterator would copy the body once more.
+ * Sends an HTTP/2 reply, a slice at a time. Node.js copies each frame into a new buffer. If megabytes of those waited to
+ * be sent, they would outlive the cheap collections of young objects.
  */
-async function readBody(request: Request, buffer: Buffer): Promise<boolean> {
+async function sendInSlices(response: Http2ServerResponse, reply: Reply): Promise<void> {
+  if (response.stream.destroyed) return;
+  response.writeHead(reply.status, listHeaders(reply));
+  const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : (reply.body ?? Buffer.alloc(0));
+  for (let offset = 0; offset < body.length; offset += SLICE_BYTES) {
+    const slice = body.subarray(offset, offset + SLICE_BYTES);
+    const error = await new Promise((resolve) => response.write(slice, resolve));
+    if (error || response.stream.destroyed) return;
+    collectBuffers(slice.length);
+  }
+  response.end();
+  reply.onSent?.();
+}
+
+/**
+ * Reads the request's body into `buffer`, and returns false unless it has exactly that length. It listens for events,
+ * because an iterator would copy the body once more. The body is hashed as it arrives, since hashing a whole pack at
+ * once would hold up all other work.
+ */
+async function readBody(request: Request, buffer: Buffer, hash: Hash | null): Promise<boolean> {
   let filled = 0;
   const onData = (chunk: Buffer): void => {
     if (filled < buffer.length) chunk.copy(buffer, filled);
     filled += chunk.length;
+    hash?.update(chunk);
     collectBuffers(chunk.length);
   };
   const body: Readable = request;

@@ -59,7 +59,7 @@ export function openExternalRepositories(folder: ExternalFolder | null, options:
           throw new Fault('REPOSITORY_REFUSED', `there is no restic repository at ${locate(LOCAL_NODE)}`);
         return sizeBytes;
       },
-      read: async (path, fromByte, maxBytes) => (await choose(path)).read(path, fromByte, maxBytes),
+      read: async (path, ...range) => (await choose(path)).read(path, ...range),
       list: async (path) => (await choose(path)).list(path),
     };
   }

@@ -30,7 +30,7 @@ const refuse = async ({ url }: RepositoryFiles, verb: string, path: string): Pro
 export const openForRestore = (files: RepositoryFiles): RepositoryFiles => ({
   url: files.url,
   getSize: (path) => files.getSize(path),
-  read: (path, fromByte, maxBytes) => files.read(path, fromByte, maxBytes),
+  read: (path, ...range) => files.read(path, ...range),
   list: (folder) => files.list(folder),
   write: (path) => refuse(files, 'write', path),
   remove: (path) => refuse(files, 'remove', path),
