@@ -144,6 +144,8 @@ class FolderScan {
   readonly #sinceMs: number;
   readonly #rootName: string;
   readonly #hash = createHash('sha256');
+  /** The versions that wait to be hashed together, which is much quicker than one call for each entry. */
+  #unhashed = '';
   #rest = '';
   #hasFileSystem = false;
   #device: string | undefined;
@@ -167,7 +169,9 @@ class FolderScan {
       if (!RELIABLE_FILE_SYSTEMS.has(Number(`0x${lines.shift()}`))) return false;
       this.#hasFileSystem = true;
     }
-    return lines.every((line) => this.#parse(line));
+    const isReliable = lines.every((line) => this.#parse(line));
+    this.#flush();
+    return isReliable;
   }
 
   /** Returns the digest. */
@@ -176,6 +180,7 @@ class FolderScan {
     // A `-shm` file counts only if it has no `-wal` file beside it. Even SQLite's readers write to the `-shm` file, and
     // whoever opens the database first rebuilds it from the `-wal` file.
     for (const [database, entry] of this.#sqliteIndexes) if (!this.#sqliteLogs.has(database)) this.#add(entry);
+    this.#flush();
     return this.#hash.update(context).digest('hex');
   }
 
@@ -184,6 +189,11 @@ class FolderScan {
     return (this.#changedFiles.length > 0 ? this.#changedFiles : this.#changedFolders)
       .map((path) => Buffer.from(path.slice(-MAX_SHOWN_PATH_LENGTH) || this.#rootName, 'latin1').toString())
       .sort();
+  }
+
+  #flush(): void {
+    this.#hash.update(this.#unhashed, 'latin1');
+    this.#unhashed = '';
   }
 
   #parse(line: string): boolean {
@@ -203,7 +213,7 @@ class FolderScan {
   }
 
   #add({ version, path, isDirectory, changedAtMs }: Entry): void {
-    this.#hash.update(`${version}\0`, 'latin1');
+    this.#unhashed += `${version}\0`;
     if (changedAtMs > this.newestChangeMs) {
       this.newestChangeMs = changedAtMs;
       this.newestSeenAtMs = performance.now();
