@@ -48,15 +48,30 @@ function measureBackups(root: string, library: Library, repository: string, back
   };
 }
 
-/** restic has its default settings and its cache, and its repository is on the same disk as the files. */
-function measureRestic(library: Library): Costs {
+/** Returns restic's flags for a repository on the host, and the repository's path on this machine. */
+function locateOverSftp(host: Host): { readonly flags: readonly string[]; readonly repository: string } {
+  const { sshKeyFile, knownHostsFile, host: url } = host.getSettings('ssh');
+  const path = '/var/lib/restic-repository';
+  const ssh = `-F none -i ${sshKeyFile} -o UserKnownHostsFile=${knownHostsFile}`;
+  return {
+    flags: ['-r', `${url.replace(/^ssh/, 'sftp')}/${path}`, '-o', `sftp.args=${ssh}`],
+    repository: host.disk + path,
+  };
+}
+
+/**
+ * restic has its default settings and its cache. Its repository is on the same disk as the files. With a host, it is
+ * reached by SFTP, so that the data crosses the same SSH connection as that of Windlass.
+ */
+function measureRestic(library: Library, host?: Host): Costs {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-bench-'));
-  const [root, repository] = [join(folder, 'photos'), join(folder, 'repository')];
+  const [root, local] = [join(folder, 'photos'), join(folder, 'repository')];
+  const { flags, repository } = host ? locateOverSftp(host) : { flags: ['-r', local], repository: local };
   const env = { ...process.env, RESTIC_PASSWORD: 'bench', RESTIC_CACHE_DIR: join(folder, 'cache') };
   const timeRestic = (...args: readonly string[]): number => {
     execFileSync('sync');
     const startedAt = performance.now();
-    execFileSync('restic', ['-q', '-r', repository, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    execFileSync('restic', ['-q', ...flags, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
     // Windlass flushes restored data before it starts a service on it.
     if (args[0] === 'restore') execFileSync('sync');
     return performance.now() - startedAt;
@@ -70,7 +85,7 @@ function measureRestic(library: Library): Costs {
       verifiedRestoreMs: timeRestic('restore', `latest:${root}`, '--verify', '--target', join(folder, 'verified')),
     };
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    for (const path of [folder, repository]) rmSync(path, { recursive: true, force: true });
   }
 }
 
@@ -109,13 +124,9 @@ function measureOurs(stack: LibraryFleet, library: Library) {
   };
 }
 
-/** The local and the remote benchmark have the same files, so a run of both measures plain restic once. */
-let measuredRestic: Costs | undefined;
-
 async function compareWithRestic(prefix: string, host?: Host): Promise<readonly (Row | TransferRow)[]> {
   const library = readLibrary();
-  measuredRestic ??= measureRestic(library);
-  const peer = measuredRestic;
+  const peer = measureRestic(library, host);
   const stack = new LibraryFleet(host);
   const ours = await Promise.try(measureOurs, stack, library).finally(() => stack.dispose());
   const toTimeRow = (name: string, command: string, times: ReturnType<typeof compareTimes>, note: string): Row => ({

@@ -27,7 +27,7 @@ export const FIRST_FILE = '0/0.jpg';
 
 /**
  * Version 0 writes every file, and each later one rewrites every hundredth. The content does not compress, and is the
- * same in every run, so that one measurement of plain restic serves all nodes.
+ * same in every run, so that plain restic and Windlass get the same files.
  */
 export function writeLibrary(root: string, { files, fileBytes }: Library, version: number): void {
   const random = createCipheriv('aes-128-ctr', Buffer.alloc(16, version), Buffer.alloc(16));
@@ -58,10 +58,8 @@ export class LibraryFleet {
 
   deploy(): void {
     const { fleet, name } = this;
-    const volumes = ['photos:/photos', 'db:/db'];
-    const app = { image: IMAGE, command: ['sh', '-c', WRITER], init: true, network_mode: 'none', volumes };
     fleet.commit({
-      [`stacks/${name}/compose.yaml`]: JSON.stringify({ services: { app }, volumes: { photos: {}, db: {} } }),
+      ...this.#describeService(['photos']),
       [`stacks/${name}/stack.yaml`]: JSON.stringify({
         apiVersion: 'windlass/v1',
         kind: 'Stack',
@@ -78,6 +76,14 @@ export class LibraryFleet {
     runWindlass(fleet, 'run', '--once');
   }
 
+  /** Returns the Compose file of a service that mounts each of these volumes under its name. */
+  #describeService(volumes: readonly string[]): Record<string, string> {
+    const mounts = volumes.map((volume) => `${volume}:/${volume}`);
+    const app = { image: IMAGE, command: ['sh', '-c', WRITER], init: true, network_mode: 'none', volumes: mounts };
+    const compose = { services: { app }, volumes: Object.fromEntries(volumes.map((volume) => [volume, {}])) };
+    return { [`stacks/${this.name}/compose.yaml`]: JSON.stringify(compose) };
+  }
+
   docker(...args: readonly string[]): string {
     return docker(...(this.#host ? ['--host', this.#host.directAddress] : []), ...args);
   }
@@ -88,8 +94,13 @@ export class LibraryFleet {
     return (this.#host?.disk ?? '') + this.docker('inspect', '-f', format, `${this.name}-app-1`);
   }
 
-  /** Returns how long the service was down for a backup while it wrote, or 0 if it was not stopped. */
+  /**
+   * Gives the service a database in a second volume. Returns how long the service was down for a backup while it wrote
+   * there, or 0 if it was not stopped.
+   */
   measureBusyStop(): number {
+    this.fleet.commit(this.#describeService(['photos', 'db']));
+    runWindlass(this.fleet, 'run', '--once');
     const [flag, pages] = [join(this.locate('/db'), 'busy'), join(this.locate('/db'), 'pages')];
     const readTimes = (): readonly number[] =>
       this.docker('inspect', '-f', '{{.State.FinishedAt}} {{.State.StartedAt}}', `${this.name}-app-1`)

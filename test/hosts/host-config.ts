@@ -47,6 +47,7 @@ async function writeSshConfig(config: string, client: string, link: Link): Promi
     'PermitRootLogin prohibit-password',
     'PidFile none',
     'StrictModes no',
+    'Subsystem sftp internal-sftp',
   ];
   writeFileSync(join(config, 'sshd_config'), `${lines.join('\n')}\n`);
 }
