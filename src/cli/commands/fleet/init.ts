@@ -1,12 +1,13 @@
 // `windlass init`: declares a repository's Compose projects as a fleet, or writes an example. It overwrites nothing.
-import { existsSync, lchownSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { closeSync, existsSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
 import { escapeInvisible } from '../../../core/escape-text.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
 import type { Checkout } from '../../../core/init/checkout.ts';
 import type { InitPlan } from '../../../core/init/plan-init.ts';
 import { STARTER_FILES } from '../../../core/init/starter.ts';
 import { UsageError } from '../../../core/usage-error.ts';
+import { CheckoutFolders, inheritOwner } from '../../checkout-folders.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
@@ -99,33 +100,31 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
 
 /** Creates all files or none, and never writes through a linked folder, whose content git would not commit. */
 function createFiles(folder: string, files: readonly (readonly [string, string])[]): void {
+  // The folder of a new repository may not exist yet, so the paths start at the nearest folder that does.
+  let root = resolve(folder);
+  while (!existsSync(root)) root = dirname(root);
+  const folders = new CheckoutFolders(root);
   const created: string[] = [];
-  for (const [file, text] of files) {
-    const path = join(folder, file);
-    try {
-      for (let parent = dirname(file); parent !== '.'; parent = dirname(parent))
-        if (lstatSync(join(folder, parent), { throwIfNoEntry: false })?.isSymbolicLink())
-          throw new Error(`${parent} is a symbolic link`);
-      const fresh = [path];
-      for (let parent = dirname(path); !existsSync(parent); parent = dirname(parent)) fresh.push(parent);
-      mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, text, { flag: 'wx' });
+  let current = folder;
+  try {
+    for (const [file, text] of files) {
+      current = join(folder, file);
+      const path = folders.locate(relative(root, current));
+      const descriptor = openSync(path, 'wx');
       created.push(path);
-      inheritOwner(fresh);
-    } catch (error) {
-      for (const createdPath of created) rmSync(createdPath);
-      throw new UsageError(`cannot create ${path}: ${getErrorMessage(error)}; nothing was written`);
+      try {
+        writeFileSync(descriptor, text);
+        inheritOwner(descriptor, dirname(path));
+      } finally {
+        closeSync(descriptor);
+      }
     }
+  } catch (error) {
+    for (const path of created) rmSync(path);
+    throw new UsageError(`cannot create ${current}: ${getErrorMessage(error)}; nothing was written`);
+  } finally {
+    folders.close();
   }
-}
-
-/** Under sudo, a new file and its new folders, innermost first, belong to the owner of the folder around them. */
-function inheritOwner(paths: readonly string[]): void {
-  if (process.getuid?.() !== 0) return;
-  const { uid, gid } = statSync(dirname(paths.at(-1) ?? ''));
-  // The owner is changed only if it differs, because a network file system may have assigned the right owner already,
-  // and may refuse any change.
-  for (const path of paths) if (lstatSync(path).uid !== uid) lchownSync(path, uid, gid);
 }
 
 /** Looks for `.git` in `folder` and its ancestors. In a linked work tree, `.git` is a file. */
