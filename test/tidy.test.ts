@@ -140,6 +140,7 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/payload/archived-files.ts',
     'bootstrap/new-host/',
     'bootstrap/setup/',
+    'cli/checkout-folders.ts',
     'cli/commands/fleet/init.ts',
   ],
 };
