@@ -10,8 +10,10 @@ import { exportArchive, importArchive } from '../../src/adapters/archive/export-
 import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { archivedFiles } from '../../src/adapters/payload/archived-files.ts';
-import { readRange } from '../../src/adapters/restic/repository-files.ts';
+import { openFolderFiles, readRange, toFilePath } from '../../src/adapters/restic/repository-files.ts';
+import { RepositoryKey } from '../../src/adapters/restic/repository-key.ts';
 import { openArchiveStore } from '../../src/bootstrap/archive-store.ts';
+import { sha256Hex } from '../../src/core/archive/canonical-json.ts';
 import { toStream } from '../../src/core/async/to-stream.ts';
 import { copyArchive } from '../../src/operations/archive/copy-archive.ts';
 import type { ArchiveStore } from '../../src/ports/archive-store.ts';
@@ -115,6 +117,21 @@ it('sends a replica only what has changed, and reads from it what the main store
   expect(combined.wrong).toEqual([]);
   expect(onBytes).toHaveBeenLastCalledWith(first.payload.blob.digest, expect.any(Number), first.payload.blob.sizeBytes);
   expect(content.equals(photo)).toBe(true);
+});
+
+it.each(['/', '/data', '/data/album [1]'])('finds damage in the list of the folder %s', TIMEOUT, async (folder) => {
+  const restic = (...args: string[]): Buffer =>
+    execFileSync('restic', ['-r', repositoryOf('main'), '--insecure-no-password', '--no-cache', '--no-lock', ...args]);
+  const { snapshot } = first.payload.restic!;
+  const id = sha256Hex(restic('cat', 'tree', `${snapshot}:${folder}`));
+  const key = await RepositoryKey.open(openFolderFiles(`${repositoryOf('main')}/`));
+  const [blob] = listFiles(join(repositoryOf('main'), 'index'))
+    .flatMap((index) => JSON.parse(key.unseal(fs.readFileSync(index))!).packs)
+    .flatMap((pack) => pack.blobs.filter((found) => found.id === id).map(({ offset }) => ({ pack: pack.id, offset })));
+  const pack = join(repositoryOf('main'), toFilePath('data/', blob.pack));
+  flipByte(pack, blob.offset + 20);
+  const { wrong } = await main.verify(first.id).finally(() => flipByte(pack, blob.offset + 20));
+  expect(wrong).toMatchObject([{ what: 'damaged' }]);
 });
 
 it('finds a damaged pack, and repairs it from the replica', TIMEOUT, async () => {

@@ -72,9 +72,10 @@ export const listFiles = (folder: string): string[] =>
 export const measureFolder = (folder: string): number =>
   listFiles(folder).reduce((sum, path) => sum + statSync(path).size, 0);
 
-export function flipByte(path: string): void {
+/** Flips the byte in the middle, unless it is given a position. */
+export function flipByte(path: string, position?: number): void {
   const bytes = readFileSync(path);
-  bytes[bytes.length >> 1]! ^= 1;
+  bytes[position ?? bytes.length >> 1]! ^= 1;
   chmodSync(path, 0o600);
   writeFileSync(path, bytes);
 }

@@ -43,8 +43,10 @@ export interface TreeEntry extends TarEntry {
   readonly inode: string | null;
 }
 
+type Reader = Pick<StoreSession, 'restic' | 'signal'>;
+
 /** Yields the entries at and below `path`. A byte of a name that is not UTF-8 becomes U+FFFD. */
-export async function* listTree(session: StoreSession, snapshot: string, path: string): AsyncGenerator<TreeEntry> {
+export async function* listTree(session: Reader, snapshot: string, path: string): AsyncGenerator<TreeEntry> {
   const file = await lookUpFile(session, snapshot, path);
   if (file) return yield file;
   // restic reports a folder that it cannot read among the entries, and still succeeds.
@@ -76,7 +78,7 @@ export async function* listTree(session: StoreSession, snapshot: string, path: s
  * Returns the entry of a regular file from the list of its folder, because `restic find` also reads the list of every
  * folder beside the path. Returns null in all other cases, which `restic find` then tells apart.
  */
-async function lookUpFile(session: StoreSession, snapshot: string, path: string): Promise<TreeEntry | null> {
+async function lookUpFile(session: Reader, snapshot: string, path: string): Promise<TreeEntry | null> {
   // restic's listing of a folder escapes special characters in names, so a path with a backslash is left to `restic
   // find`.
   if (path === '' || path.includes('\\')) return null;

@@ -6,6 +6,7 @@ import { collectBuffers } from '../../process/collect-buffers.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import type { NodeRepository } from './node-repository.ts';
+import { listTree } from './read-tree.ts';
 
 /** A snapshot within both limits is always read in full. */
 const SMALL_BYTES = 256 * 1024 * 1024;
@@ -63,7 +64,7 @@ export async function verifySnapshot(
   return { sizeBytes: blob.sizeBytes, isSample: false };
 }
 
-/** Reads every file of a snapshot from the repository itself. Throws ARCHIVE_DAMAGED. */
+/** Reads every folder and file of a snapshot from the repository itself. Throws ARCHIVE_DAMAGED. */
 export async function readWholeSnapshot(
   options: SessionOptions,
   snapshot: string,
@@ -71,6 +72,9 @@ export async function readWholeSnapshot(
   onBytes?: (doneBytes: number) => void,
 ): Promise<void> {
   await StoreSession.use(options, signal, async (session) => {
+    // If the list of a folder is damaged, `restic dump` either crashes, or leaves the folder out and still succeeds. So
+    // all folders are listed first.
+    for await (const _ of listTree({ restic: session.uncached, signal: session.signal }, snapshot, ''));
     let doneBytes = 0;
     for await (const chunk of session.uncached.dump(snapshot, session.signal, '/')) {
       doneBytes += chunk.length;
