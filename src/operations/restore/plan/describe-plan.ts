@@ -21,6 +21,7 @@ export async function describeRestorePlan(
   plan: RestorePlan,
   manifest: Manifest,
   live: FleetSnapshot | null,
+  isVerified: boolean,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { store, state, clock } = ctx.deps;
@@ -29,8 +30,9 @@ export async function describeRestorePlan(
     (sum, blob) => sum + blob.sizeBytes,
     0,
   );
+  const verification = isVerified ? 'all digests verified' : 'to be verified before it replaces anything';
   const lines = [
-    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${formatUtcMinute(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
+    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${formatUtcMinute(manifest.madeAtMs)}, ${formatSize(bytes)}, ${verification}`,
     plan.boot.kind === 'double'
       ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
       : `boots once: ${plan.boot.why}`,

@@ -311,7 +311,7 @@ export async function planRestore(
   assertSpace(needs);
   const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
   const description = [
-    ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
+    ...(await describeRestorePlan(ctx, plan, manifest, live, verified !== null && !verified.sampled, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
     ...(sharing?.lines ?? []),
     ...droppedByGit,
