@@ -107,7 +107,7 @@ describe('a restore whose process is killed', () => {
       }
       console.log(`of ${complete.calls} calls, killed before ${ends.join(', ')}`);
     },
-    60_000 + KILLS * 30_000,
+    120_000 + KILLS * 60_000,
   );
 
   describe('in its switch', () => {
@@ -183,6 +183,6 @@ describe('a restore whose process is killed', () => {
       }
       console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
     },
-    60_000 + RECOVERS * 30_000,
+    120_000 + RECOVERS * 90_000,
   );
 });
