@@ -114,7 +114,8 @@ it('keeps the progress of an interrupted first backup through a prune', TIMEOUT,
   const other = await backUpFolder(store, dir, 'other');
   await backUpFolder(store, dir, 'other');
   addFile('photos', 40 * MIB);
-  expect(await runUntilKilled(dir, 'backup', 2, 'data/')).toBe(true);
+  // Two of the packs are small, and either may overtake a full one.
+  expect(await runUntilKilled(dir, 'backup', 3, 'data/')).toBe(true);
   const keptBytes = measureFolder(repository);
   expect(keptBytes).toBeGreaterThan(8 * MIB);
   await store.remove(other.id);
