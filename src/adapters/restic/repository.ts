@@ -13,6 +13,7 @@ import { checkPrivateFile, readEnvironment } from './credential-files.ts';
 import { putSnapshot } from './put-snapshot.ts';
 import { readSnapshot } from './read-snapshot.ts';
 import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
+import { formatRunTag, formatStackTag } from './snapshot-tags.ts';
 import type { StoreRepository } from './store-repository.ts';
 import { acquireWriterLock, COLLECT_LOCK_TIMEOUT_MS, WRITE_LOCK_TIMEOUT_MS } from './writer-lock.ts';
 
@@ -183,7 +184,7 @@ export class ResticRepository implements BlobRepository {
       throw asArchiveFault(error, 'cannot record the start of a restic backup');
     });
     const { blob, snapshot } = await putSnapshot(this.#restic, source, {
-      tags: [formatRunTag(runId), `stack=${stack}`],
+      tags: [formatRunTag(runId), formatStackTag(stack)],
       signal,
       onStart: (host, pid) => this.#records.recordProcess(runId, host, pid),
     });
@@ -268,8 +269,6 @@ export class ResticRepository implements BlobRepository {
     );
   }
 }
-
-const formatRunTag = (runId: string): string => `run=${runId}`;
 
 function isRunning(pid: number): boolean {
   try {

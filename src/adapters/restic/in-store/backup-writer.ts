@@ -5,10 +5,10 @@ import type { BlobWriter, NodeWriter } from '../../../ports/blob-repository.ts';
 import { putSnapshot } from '../put-snapshot.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { Restic } from '../restic.ts';
+import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
 import { StoreSession } from '../store-session.ts';
 import { holdBackupLock } from './backup-lock.ts';
 import type { NodeRepository } from './node-repository.ts';
-import { formatRunTag, formatStackTag } from './prune-repository.ts';
 
 interface OpenRepository {
   readonly repository: NodeRepository;

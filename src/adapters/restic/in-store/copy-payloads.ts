@@ -5,11 +5,11 @@ import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
+import { formatStackTag } from '../snapshot-tags.ts';
 import { COLLECT_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
-import { formatStackTag } from './prune-repository.ts';
 import { readWholeSnapshot } from './verify-snapshot.ts';
 
 export interface CopyInput {

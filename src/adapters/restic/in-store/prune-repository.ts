@@ -2,6 +2,7 @@
 // its own, because a manifest that names it may be in a store that this controller cannot see.
 import { TEMP_FOLDER } from '../repository-files.ts';
 import type { ResticSnapshot } from '../restic.ts';
+import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
 import type { StoreSession } from '../store-session.ts';
 import type { NodeRepository } from './node-repository.ts';
 
@@ -11,9 +12,6 @@ const WAIT_MS = 3_000;
 const PROGRESS_KEPT_MS = 14 * 86_400_000;
 /** If the store has less free space than this, the data of an interrupted first backup is deleted instead of kept. */
 const FULL_STORE_BYTES = 1024 ** 3;
-
-export const formatRunTag = (run: string): string => `run=${run}`;
-export const formatStackTag = (stack: string): string => `stack=${stack}`;
 
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
