@@ -20,6 +20,8 @@ export const formatKeptLog = ({ service, lines }: KeptLog): readonly string[] =>
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
   const { output, log = output, healthCheck, ...data } = fault.data;
   const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
+  const stack = rows.find(([key]) => key === 'stack')?.[1];
+  const help = typeof stack === 'string' ? fault.help.replace(/\bSTACK\b/g, () => stack) : fault.help;
   return [
     `${io.paint('red', `error[${fault.code}]`)}: ${fault.message.trimEnd()}`,
     ...rows.map(
@@ -27,6 +29,6 @@ export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Rec
     ),
     ...(Array.isArray(log) ? log.map((line) => `  ${io.paint('dim', '|')} ${line}`) : []),
     ...(typeof healthCheck === 'string' ? formatHealthCheck(healthCheck).map((line) => `  ${line}`) : []),
-    `  ${'help'.padEnd(LABEL_WIDTH)} ${fault.help}`,
+    `  ${'help'.padEnd(LABEL_WIDTH)} ${help}`,
   ].join('\n');
 }
