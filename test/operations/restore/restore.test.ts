@@ -304,6 +304,17 @@ describe('a restore in place', () => {
     expect(plan.commit).toBe((await planned(world, { archive })).commit);
   });
 
+  it('is called verified in its plan only if the plan has read the archive', async () => {
+    const { world, archive } = await deployShop();
+    const { deps } = world.sim;
+    const describePlan = async (plansQuickly: boolean) => {
+      const ctx = new OperationContext({ ...deps, settings: { ...deps.settings, plansQuickly } });
+      return (await world.sim.run(planRestore(ctx, { stack: 'shop', archive }, never))).plan.lines[0];
+    };
+    expect(await describePlan(false)).toMatch(/, all digests verified$/);
+    expect(await describePlan(true)).toMatch(/, to be verified before it replaces anything$/);
+  });
+
   it('restores data, files and secrets, keeps the replaced data and holds the stack', async () => {
     const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
