@@ -41,6 +41,37 @@ describe('a backup that a rollback cancels', () => {
     expect(fleet.getContainer('db').state).toBe('running');
   });
 
+  it.each(['manifest', 'putBlob', 'putManifest', 'release'] as const)(
+    'does not hold up the rollback if the store never answers `%s`',
+    async (method) => {
+      const fleet = await SlowWorkFleet.deploy(ALWAYS);
+      await fleet.startController();
+      const store = fleet.world.archives;
+      const answer = store[method].bind(store);
+      const outage = Promise.withResolvers<void>();
+      // Like a network file system whose server is down, the call does not notice the cancellation.
+      store[method] = async (...args) => {
+        fleet.isHanging = true;
+        await outage.promise;
+        return answer(...args);
+      };
+      try {
+        const result = fleet.start(fleet.commands.backups.create({ stack }, fleet.call));
+        await fleet.until(() => fleet.isHanging);
+        fleet.start(fleet.openApp('rollback').deployments.rollback({ stack }, fleet.call));
+        expect(await fleet.within(30_000, () => fleet.runs(1))).toBe(true);
+        expect(fleet.listRuns('backup').map(({ outcome }) => outcome)).toContain('cancelled');
+
+        outage.resolve();
+        const { archive } = await fleet.sim.run(result);
+        expect((await store.verify(archive)).wrong).toEqual([]);
+        expect(fleet.getContainer('db').state).toBe('running');
+      } finally {
+        outage.resolve();
+      }
+    },
+  );
+
   it('is repeated by the controller if it was scheduled', async () => {
     const fleet = await SlowWorkFleet.deploy(SCHEDULE);
     fleet.slowStep = 'copy';

@@ -58,6 +58,7 @@ import { openResticWriter, planTreeCapture } from './restic-writer.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 import type { SourceToRead } from './source-copy.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
+import { StoreWaits } from './store-waits.ts';
 import { openSwarmBackup } from './swarm/backup-context.ts';
 
 export interface BackupOptions extends TurnOptions {
@@ -141,8 +142,9 @@ async function runBackup(
   });
   const { startedAtMs } = run.record;
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
-  await probeMainStore(ctx.deps);
-  if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
+  const waits = new StoreWaits(clock, signal);
+  await waits.waitFor(probeMainStore(ctx.deps));
+  if (!options.isNested) await waits.waitFor(probeRepository(ctx, subject.stack, signal));
   const restartFaults: Fault[] = [];
   const work = async (isCold = options.move !== undefined): Promise<BackupResult> => {
     const written = await writeArchive(ctx, subject, isCold, options, turn, (fault) => void restartFaults.push(fault));
@@ -272,7 +274,8 @@ async function writeArchive(
   const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(deps, stack.name, settings);
-  const hostFiles = await sealOrRecallHostFiles(deps, subject, signal);
+  const waits = new StoreWaits(deps.clock, signal);
+  const hostFiles = await waits.waitFor(sealOrRecallHostFiles(deps, subject, signal));
   const planned = await planCapture(ctx, subject, settings, purpose, signal, skipped);
   const hasOwnJobs = !isCold && hasDumpJobs(stack.backup);
   if (planned.jobs?.problem) {
@@ -283,22 +286,25 @@ async function writeArchive(
   // Use the main store without its fallback to replicas. A new archive must not depend on a blob that only a replica
   // has, nor wait for a replica.
   const mainStore = getMainStore(archives);
+  const blobStore = waits.wrapStore(mainStore);
   const locations = planned.captured.map(({ source }) => source);
   await swarm?.checkSources(locations, purpose === 'safety', note);
   for (const omission of planned.notCaptured) note(`not backed up: ${omission}`);
   const inRestic = selectResticSources(settings, planned.captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
-  const repository = inRestic.size === 0 ? null : await openResticWriter(archives, stack.name, signal);
+  const repository =
+    inRestic.size === 0 ? null : await waits.wrapRepository(openResticWriter(archives, stack.name, signal));
   // Decide whether unchanged data may reuse the last backup's payloads. A restore or a move is about to replace the
   // data, so its archive always reads everything. A remote store must opt in, because verifying a reused blob downloads
   // it, which providers charge for.
   const reusable =
     purpose === 'backup' && move === undefined && (settings.reuse ?? !archives.isRemote)
-      ? new ReusablePayloads(deps, mainStore, stack.name, isFull)
+      ? new ReusablePayloads(deps, blobStore, stack.name, isFull)
       : null;
   const writtenDigests: string[] = [];
-  const writer = createBlobWriter(mainStore, signal, (digest) => writtenDigests.push(digest));
+  const writer = createBlobWriter(blobStore, signal, (digest) => writtenDigests.push(digest));
   let storingProject: Promise<StoredProject> | undefined;
+  let publishing: Promise<string> | undefined;
   try {
     // A move needs no dumps: it stops the servers, so their files are consistent.
     const databases = settings.databases.filter(
@@ -360,8 +366,8 @@ async function writeArchive(
       return async (read: readonly PayloadRecord[]) => {
         if (hasOwnJobs) assertDumpWritten(read, capture);
         const records = [...unmarkDumpedServers(read, capture, dumps), ...dumps.dumped.map(({ payload }) => payload)];
-        await confirmResticPayloads(deps, stack.name, records, signal);
-        const manifest = completeManifest(records, await startStoringProject());
+        await waits.waitFor(confirmResticPayloads(deps, stack.name, records, signal));
+        const manifest = completeManifest(records, await waits.waitFor(startStoringProject()));
         const { bytes } = encodeManifest(
           swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, locations) } : manifest,
         );
@@ -394,7 +400,8 @@ async function writeArchive(
     if (!(await proofs.replayPending())) return null;
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
-    const archive = await mainStore.putManifest(bytes, archives.sign(bytes));
+    publishing = mainStore.putManifest(bytes, archives.sign(bytes));
+    const archive = await waits.waitFor(publishing);
     reusable?.save();
     const unproven = move === undefined ? proofs.conclude(databases, manifest) : [];
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
@@ -406,7 +413,7 @@ async function writeArchive(
     for (const line of [...still, ...stops]) note(line);
     const unstopped = describeLiveData(manifest);
     const killed = describeKilledWriters(manifest);
-    const previous = purpose === 'backup' ? await readLastManifest(deps, stack.name) : null;
+    const previous = purpose === 'backup' ? await waits.waitFor(readLastManifest(deps, stack.name)) : null;
     const emptied = previous ? describeEmptiedData(previous, manifest) : [];
     for (const line of [...unstopped, ...killed, ...emptied, ...unproven]) note(`warning: ${line}`);
     for (const message of emptied)
@@ -434,10 +441,15 @@ async function writeArchive(
     if (move !== undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal, move).catch(() => {});
     throw error;
   } finally {
-    await repository?.close();
-    await storingProject?.catch(() => {});
-    // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
-    await mainStore.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
+    const cleanUp = async (): Promise<void> => {
+      // A manifest that is still on its way needs its data to stay protected from garbage collection.
+      await publishing?.catch(() => {});
+      await repository?.close();
+      await storingProject?.catch(() => {});
+      // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
+      await mainStore.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
+    };
+    await waits.waitFor(cleanUp());
   }
 }
 

@@ -2,9 +2,9 @@
 import type { BlobRef, Manifest } from '../../core/archive/manifest.ts';
 import { toStream } from '../../core/async/to-stream.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
-import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { BlobStore } from './store-waits.ts';
 
 export interface BlobWriter {
   readonly put: (bytes: Uint8Array | AsyncIterable<Uint8Array>) => Promise<BlobRef>;
@@ -17,7 +17,7 @@ export interface BlobWriter {
 
 /** `onRetained` receives each digest that the caller must release if the backup fails. */
 export function createBlobWriter(
-  store: ArchiveStore,
+  store: BlobStore,
   signal: AbortSignal,
   onRetained: (digest: string) => void,
 ): BlobWriter {

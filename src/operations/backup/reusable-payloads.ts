@@ -1,16 +1,16 @@
 // Remembers which blob a backup made of data with a given fingerprint, so that the next backup need not read it again.
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { ReusablePayload } from '../../state/records/backup.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { BlobStore } from './store-waits.ts';
 
 /** Limits how long a change that bypassed the file system's timestamps can stay out of the backups. */
 const MAX_REUSE_MS = 7 * 86_400_000;
 
 export class ReusablePayloads {
   readonly #deps: Dependencies;
-  readonly #store: ArchiveStore;
+  readonly #store: BlobStore;
   readonly #stack: string;
   readonly #previous: readonly ReusablePayload[];
   readonly #next = new Map<string, ReusablePayload>();
@@ -20,7 +20,7 @@ export class ReusablePayloads {
   /**
    * `store` must not fall back to replicas. With `isFull` nothing is reused, but the next backup can reuse this one.
    */
-  constructor(deps: Dependencies, store: ArchiveStore, stack: string, isFull: boolean) {
+  constructor(deps: Dependencies, store: BlobStore, stack: string, isFull: boolean) {
     this.#deps = deps;
     this.#store = store;
     this.#stack = stack;
