@@ -15,7 +15,6 @@ const PROXY_FOLDER = `infra/edge/${PROXY}`;
 const SHOP_FOLDER = `apps/retail/${SHOP}`;
 const PASSWORD = 'only-in-the-ignored-dotenv';
 const TOKEN = 'only-in-the-sops-file';
-const TIMEOUT_MS = 240_000;
 
 const PROXY_COMPOSE = `services:
   proxy:
@@ -120,7 +119,7 @@ async function expectDataIntact(): Promise<void> {
 beforeAll(async () => {
   installed = await installPackage();
   await startWithCompose();
-}, TIMEOUT_MS);
+});
 
 afterAll(async () => {
   installed?.remove();
@@ -139,9 +138,9 @@ afterAll(async () => {
     '/checkout/apps',
   );
   await fleet.dispose();
-}, TIMEOUT_MS);
+});
 
-it('adopts a running checkout in four commands and follows a push', { timeout: TIMEOUT_MS }, async () => {
+it('adopts a running checkout in four commands and follows a push', async () => {
   const database = (): string | undefined => containersOf(SHOP)[`${SHOP}-db-1`];
   const originalDatabase = database();
 
