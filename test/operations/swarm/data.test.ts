@@ -14,6 +14,7 @@ import { computeOperationDigest, executeRequestOperation } from '../../../src/op
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import { recordOrphanedVolumes } from '../../../src/operations/runtime/orphaned-volumes.ts';
+import { SERVICE_ID_LABEL } from '../../../src/operations/runtime/swarm/data/cluster-volumes.ts';
 import { CrashingProcess, faultOf, never } from '../../sim/restore-world.ts';
 import { CONFIGURED, declareShop, pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 
@@ -285,6 +286,34 @@ describe('a restore', () => {
     await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
     await world.sim.run(removeExpiredData(world.ctx, never));
     expect(world.listVolumes('w1')).toEqual({ shop_db: 'old' });
+  });
+
+  it('waits for a container that outlives its task on a node that is slow to answer', async () => {
+    const { world, request } = await archiveShop();
+    const slow = world.node(CONFIGURED.w1).world;
+    slow.addImage('web:1');
+    const { id } = slow.engine.create({
+      name: 'shop_db.1',
+      image: 'web:1',
+      imageId: slow.engine.imageId('web:1'),
+      labels: { [SERVICE_ID_LABEL]: world.swarm.service('shop_db').ID },
+      mounts: [{ kind: 'volume', name: 'shop_db', source: '', destination: '/data', isReadOnly: false }],
+      ...{ command: null, networks: [], ports: [], resources: {}, hasHealthcheck: false },
+    });
+    slow.start(id);
+    const planned = await world.plan({ ...request, safety: 'none' });
+    const statesAtMoves: string[] = [];
+    world.process.onMutation = (call) => {
+      if (call === 'payloads.renameData') statesAtMoves.push(slow.container(id).state);
+      // The node misses the question that precedes the stop, so only Swarm's word on the task is heard.
+      if (call === 'payloads.write') slow.swarm.localNodeId = null;
+      if (call !== 'swarm.updateService' || slow.swarm.localNodeId !== null) return;
+      slow.swarm.localNodeId = 'node-w1';
+      void world.sim.clock.sleep(30_000).then(() => slow.stop(id));
+    };
+    await world.sim.run(executeRequestOperation(world.ctx, 'r1', planned.work, { signal: never }));
+    expect(statesAtMoves).toEqual(['exited', 'exited']);
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'old', shop_db_before_g1: 'new' });
   });
 
   it.each(['swarm.updateService', 'payloads.write', 'payloads.renameData', 'payloads.removeVolume'])(

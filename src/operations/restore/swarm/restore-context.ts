@@ -30,7 +30,7 @@ import {
   SERVICE_ID_LABEL,
 } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { keepServicesOnNode } from '../../runtime/swarm/data/keep-on-node.ts';
-import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
+import { POLL_MS, STOP_TIMEOUT_MS, stopServices } from '../../runtime/swarm/data/stop-services.ts';
 import { assertNoTaskData } from '../../runtime/swarm/data/task-storage.ts';
 import { findFolderNode } from './folder-nodes.ts';
 
@@ -228,8 +228,14 @@ export async function stopVolumeUsers(
 ): Promise<void> {
   const ids = listOwnUsers(await ctx.deps.swarm.observe(signal), plan, names).map(({ ID }) => ID);
   await stopServices(ctx, ids, stopForNewData, signal);
-  const user = await findActiveUser(ctx, plan, names);
-  if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
+  // On an overloaded node, a container can run on after Swarm has given up its task. The node stops it once it catches
+  // up, so only a container of something else is a reason to fail at once.
+  const { clock } = ctx.deps;
+  for (const untilMs = clock.nowMs() + STOP_TIMEOUT_MS; ; await clock.sleep(POLL_MS, signal)) {
+    if ((await findActiveUser(ctx, plan, names)) === null) return;
+    const user = await findActiveUser(ctx, plan, names, clock.nowMs() < untilMs ? ids : []);
+    if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
+  }
 }
 
 /**

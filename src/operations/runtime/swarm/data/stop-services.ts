@@ -11,7 +11,7 @@ import { updateService } from '../update-service.ts';
 import { hasEnded, SERVICE_ID_LABEL } from './cluster-volumes.ts';
 
 export const POLL_MS = 250;
-const STOP_TIMEOUT_MS = 2 * 60_000;
+export const STOP_TIMEOUT_MS = 2 * 60_000;
 
 function getGraceMs({ Spec }: SwarmService): number {
   const nanoseconds = Spec.TaskTemplate.ContainerSpec['StopGracePeriod'];
