@@ -40,6 +40,8 @@ const projects = {
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
   release: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
+  // An emulated guest needs a core to itself, so these files run last, one at a time.
+  'release-guests': { ...onEngine, maxWorkers: 1, sequence: { groupOrder: 4 }, testTimeout: 600_000, hookTimeout: 600_000 },
   // A history waits for about half of its time.
   histories: { ...onEngine, maxWorkers: 1, maxConcurrency: Number(process.env['WINDLASS_HISTORIES_AT_ONCE']) || 4, sequence: { groupOrder: 3 } },
 };

@@ -17,7 +17,8 @@ type Project =
   | 'slow-e2e'
   | 'integration'
   | 'histories'
-  | 'release';
+  | 'release'
+  | 'release-guests';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -53,15 +54,19 @@ const NEEDS_VITE: readonly RegExp[] = [
 /** The file starts git hundreds of times, which takes several times as long from a process that has grown large. */
 const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
 
+/** The file boots a virtual machine, whose engine answers too late if other tests take the CPU. */
+const NEEDS_GUEST = /\/hosts\/guest\.ts'/;
+
 const isForRelease = (file: string): boolean =>
-  selectProject(file) === 'release' || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
+  selectProject(file).startsWith('release') || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
 
 function selectProject(file: string): Project {
-  if (file.startsWith('test/release/') || LONGEST.includes(file)) return 'release';
+  const text = readFileSync(resolve(ROOT, file), 'utf8');
+  if (file.startsWith('test/release/') || LONGEST.includes(file))
+    return NEEDS_GUEST.test(text) ? 'release-guests' : 'release';
   if (file.startsWith('test/integration/')) return 'integration';
   if (file.startsWith('test/histories/')) return 'histories';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
-  const text = readFileSync(resolve(ROOT, file), 'utf8');
   const needsVite = NEEDS_VITE.some((pattern) => pattern.test(text));
   if (file.includes('.slow.')) return needsVite ? 'slow-vite' : 'slow';
   const isHeavy = HEAVY_FILES.includes(file);
