@@ -136,20 +136,23 @@ export const listCoveredUses = (before: readonly Use[], after: readonly Use[]): 
   });
 
 /**
- * Lists the anonymous volumes that a new container can get back after the old one was removed. With several replicas,
- * nothing tells which container had which volume.
+ * Lists the storage behind anonymous volumes that a new container can get back after the old one was removed. That may
+ * also be a named volume or a folder, which Compose has passed on to the anonymous volume that took its place in git. With
+ * several replicas, nothing tells which container had which volume.
  */
 export function listReattachable(desired: Desired, index: ObservedIndex, recorded: readonly Use[]): readonly Use[] {
   if (desired.swarm) return [];
   const containers = listProjectContainers(index, desired.project);
-  const detached = recorded.filter(
-    ({ service, location }) =>
-      isVolume(location) &&
-      isAnonymous(location) &&
-      index.volumes.has(location.name) &&
-      desired.services.some(({ name, replicas }) => name === service && replicas === 1) &&
-      !containers.some((container) => container.service === service),
-  );
+  const detached = recorded.filter(({ service, target, location, isWritable }) => {
+    const declared = desired.services.find(({ name }) => name === service);
+    if (declared?.replicas !== 1 || containers.some((container) => container.service === service)) return false;
+    if (isVolume(location) ? !index.volumes.has(location.name) : isUnknownPath(location)) return false;
+    if (isAnonymous(location)) return true;
+    if (!isWritable || (isVolume(location) && location.subpath)) return false;
+    return listServiceMounts(declared).some(
+      (mount) => mount.kind === 'volume' && mount.name === '' && mount.target === target,
+    );
+  });
   return detached.filter((use) =>
     detached.every((other) => other === use || other.service !== use.service || other.target !== use.target),
   );

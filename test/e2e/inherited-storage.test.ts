@@ -1,0 +1,33 @@
+// Compose passes a named volume or a folder on to the anonymous volume that takes its place. A heal must do the same.
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { docker, Fleet } from './fleet.ts';
+
+const P = `wlt-inherit-${process.pid}`;
+
+it('gives a removed container the inherited storage that still exists', { timeout: 300_000 }, async () => {
+  const fleet = new Fleet({ settle: '200ms' });
+  onTestFinished(() => fleet.dispose());
+  const apply = async (volumes: string[]) => {
+    const db = { image: 'windlass-test/busybox:1', command: 'sleep 1d', stop_signal: 'SIGKILL', network_mode: 'none' };
+    const compose = { services: { db: { ...db, volumes } }, volumes: { data: {} } };
+    fleet.push({ [`stacks/${P}/compose.yaml`]: JSON.stringify(compose) });
+    const { code, out, err } = await fleet.windlass('apply', '--yes');
+    expect(code, out + err).toBe(0);
+  };
+  const shell = (script: string) => docker('exec', `${P}-db-1`, 'sh', '-c', script);
+  const [kept, gone] = [join(fleet.dir, 'kept'), join(fleet.dir, 'gone')];
+  for (const folder of [kept, gone]) mkdirSync(folder);
+
+  await apply(['data:/volume', `${kept}:/kept`, `${gone}:/gone`]);
+  shell('echo orders >/volume/file; echo photos >/kept/file');
+  await apply(['/volume', '/kept', '/gone']);
+  docker('rm', '-f', `${P}-db-1`);
+  rmSync(gone, { recursive: true });
+  await apply(['/volume', '/kept', '/gone']);
+
+  expect(shell('cat /volume/file /kept/file')).toBe('orders\nphotos');
+  expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+  docker('rm', '-fv', `${P}-db-1`);
+});
