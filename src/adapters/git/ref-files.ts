@@ -4,6 +4,7 @@ import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promis
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isOid } from './objects/object-reader.ts';
+import { readRegular } from './objects/regular-file.ts';
 
 export interface Repository {
   /** The directory that contains HEAD. */
@@ -96,23 +97,32 @@ export async function removeLooseRef(gitDir: string, ref: string): Promise<void>
  * git then refuses every fetch. The next fetch writes such a ref again.
  */
 export async function removeBrokenRefs(gitDir: string): Promise<void> {
-  const isBroken = async (path: string): Promise<boolean> => {
-    const text = (await readSmallFile(path))?.trim();
-    return text !== undefined && !isOid(text) && !text.startsWith('ref: ');
-  };
   const entries = await readdir(join(gitDir, 'refs'), { recursive: true, withFileTypes: true }).catch(() => []);
   for (const entry of entries) {
     const path = join(entry.parentPath, entry.name);
-    if (!entry.isFile() || path.endsWith('.lock') || !(await isBroken(path))) continue;
+    if (!entry.isFile() || path.endsWith('.lock') || !isBrokenRef(path)) continue;
     // Another process may be replacing the ref. In that case, the ref needs no repair.
     const lock = await lockRef(path).catch(() => null);
     if (lock === null) continue;
     try {
-      if (await isBroken(path)) await rm(path, { force: true });
+      if (isBrokenRef(path)) await rm(path, { force: true });
     } finally {
       await lock.close();
       await rm(`${path}.lock`, { force: true });
     }
+  }
+}
+
+/**
+ * A file that cannot be read does not count as broken. The read is synchronous because every command checks one ref for
+ * each stack, and asynchronous reads of such small files take several times as long.
+ */
+function isBrokenRef(path: string): boolean {
+  try {
+    const text = readRegular(path, MAX_REF_BYTES).toString('utf8').trim();
+    return !isOid(text) && !text.startsWith('ref: ');
+  } catch {
+    return false;
   }
 }
 
