@@ -92,6 +92,8 @@ export async function benchRemedies(): Promise<readonly Row[]> {
   try {
     docker('exec', `${name}-db-1`, 'sh', '-c', buildFillScript(mib / 4));
     await release();
+    // The first backup takes longer than those that follow, so its duration would make the last remedy arrive too late.
+    await run('backup', name, '--full');
     const backupMs = await measureMs(() => run('backup', name, '--full'));
     const rows: Row[] = [];
     for (const [remedy, measure] of Object.entries(remedies)) {
