@@ -61,6 +61,31 @@ it('passes over an unreachable copy, which catches up when its node returns', as
   expectInOrder(['web@attic', 'web', 'web@cellar'], commit);
 });
 
+it('passes over an unreachable copy whose failed commit was reverted, but not if that commit returns', async () => {
+  const release = (file: string) => fleet.push(declare('web', `${NODES}\nonFailure: rollback`, file));
+  const rolledBack = { 'web@cellar': 'False RolledBack', 'web@attic': WAITING, web: WAITING };
+  const good = declare('web', NODES)['stacks/web/compose.yaml'];
+  release(CRASHING);
+  await fleet.until(rolledBack);
+  release(good);
+  await fleet.until(ALL_READY);
+
+  const failed = release(CRASHING);
+  await fleet.until(rolledBack);
+  fleet.worlds.cellar.setReachable(false);
+  await fleet.until({ 'web@cellar': UNKNOWN });
+  await fleet.wait(6_000);
+  expect([...listRuns('web@attic', failed), ...listRuns('web', failed)]).toEqual([]);
+  fleet.worlds.cellar.setReachable(true);
+  release(good);
+  await fleet.until(ALL_READY);
+
+  fleet.dropping.add('cellar');
+  const commit = release(compose('web:2'));
+  await fleet.until({ ...ALL_READY, 'web@cellar': UNKNOWN });
+  expectInOrder(['web@attic', 'web'], commit);
+});
+
 it('passes over a suspended copy', async () => {
   const { store, clock } = fleet.sim.deps;
   store.putHold('web@cellar', { service: '', kind: 'suspended', reason: '', sinceMs: clock.nowMs(), untilMs: 0 });

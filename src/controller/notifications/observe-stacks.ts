@@ -14,6 +14,7 @@ import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
+import { isRolledBack } from '../../operations/reconcile/wanted-version.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
@@ -86,7 +87,8 @@ function mayBeFleetError({ revision }: ControllerScope, stack: string, condition
   return ready.revision !== revision.commit || diagnostics.some(({ code }) => code === 'FLEET_INVALID');
 }
 
-function readActivity({ store, state }: Dependencies, stack: string, conditions: readonly Condition[]): Activity {
+function readActivity(deps: Dependencies, stack: string, conditions: readonly Condition[]): Activity {
+  const { store } = deps;
   const applied = store.applied(stack);
   const attempt = store.attempt(stack);
   const isRunning = attempt?.lastFault === null;
@@ -99,7 +101,7 @@ function readActivity({ store, state }: Dependencies, stack: string, conditions:
   // that is blocked, and then says nothing about the heal.
   if (isHeal && (isRunning || FAULT_REASONS[attempt.lastFault?.code as FaultCode] === reason))
     return { kind: 'repair', isRunning };
-  if (state.stack.rollbacks.get(stack)) return { kind: 'rollback', isRunning };
+  if (isRolledBack(deps, stack)) return { kind: 'rollback', isRunning };
   return { kind: attempt && !isHeal ? 'deploy' : 'idle', isRunning };
 }
 

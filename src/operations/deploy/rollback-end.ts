@@ -5,7 +5,7 @@ import { shortenRevision } from '../../core/status/format-condition.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { OperationContext } from '../context.ts';
-import { deleteRollback, isRejectedBy, readRollback } from '../reconcile/wanted-version.ts';
+import { deleteRollback, findOutdatedRollback, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findLastChange } from '../source/last-change.ts';
 
@@ -40,26 +40,18 @@ export const describeRollbackEnd = (returning: readonly string[]): string =>
     ? `the version of ${returning.join(', ')} that was rolled back is deployed again`
     : 'the stack follows git again';
 
-/** Returns the stack's rollback record if a deploy of this evaluation makes it obsolete. */
-function findOutdatedRollback({ deps }: OperationContext, evaluated: EvaluatedStack): RollbackRecord | null {
-  const rollback = readRollback(deps, evaluated.name);
-  return rollback?.isHeld || evaluated.rolledBackFrom || isRejectedBy(rollback, evaluated) ? null : rollback;
-}
-
 /** Describes the end of the rollback that a deploy of this evaluation brings, or returns null if it ends none. */
 export async function findRollbackEnd(ctx: OperationContext, evaluated: EvaluatedStack): Promise<string | null> {
   const { name, snapshot } = evaluated;
-  const rollback = findOutdatedRollback(ctx, evaluated);
+  const rollback = findOutdatedRollback(ctx.deps, evaluated);
   if (!rollback || rollback.isImageOnly) return null;
   const returning = listReturningServices(rollback, {
     rejected: await ctx.versions.read(name, rollback.from ?? rollback.revision),
     target: await ctx.versions.read(name, rollback.instead),
     proposed: await ctx.versions.read(name, snapshot.revision.commit),
   });
-  // After a revert in git, the stack is Ready without a deploy and the rollback record is left over. That rollback has
-  // already ended for the user, so it is mentioned only if a service returns.
-  const isOver = ctx.deps.store.conditions(name).find(({ type }) => type === 'Ready')?.status !== 'False';
-  return isOver && returning.length === 0 ? null : describeRollbackEnd(returning);
+  // A reverted rollback has already ended for the user, so it is mentioned only if a service returns.
+  return rollback.isReverted && returning.length === 0 ? null : describeRollbackEnd(returning);
 }
 
 /**
@@ -68,7 +60,7 @@ export async function findRollbackEnd(ctx: OperationContext, evaluated: Evaluate
  */
 export async function endRollback(ctx: OperationContext, evaluated: EvaluatedStack): Promise<void> {
   const { name: stack, snapshot } = evaluated;
-  const rollback = findOutdatedRollback(ctx, evaluated);
+  const rollback = findOutdatedRollback(ctx.deps, evaluated);
   if (!rollback) return;
   const revision = snapshot.revision.commit;
   const effect = await findRollbackEnd(ctx, evaluated);

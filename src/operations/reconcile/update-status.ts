@@ -18,7 +18,7 @@ import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { assessRunningStack } from './update-health.ts';
-import { isRollback } from './wanted-version.ts';
+import { isRollback, trackRevert } from './wanted-version.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;
@@ -53,6 +53,7 @@ export function updateStackStatus(
   if (evaluated) storeStorageUpdate(deps, evaluated);
   const isConverged = CONVERGED.some((kind) => kind === outcome.kind);
   if (evaluated && isConverged && !evaluated.rolledBackFrom) storeWindows(deps, evaluated);
+  if (evaluated) trackRevert(deps, evaluated, isConverged);
   if (evaluated) recordExternalNetworks(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (isConverged) updateHealthRecord(deps, stack, { replicas: undefined });

@@ -57,6 +57,32 @@ export function readRollback(deps: StoredState, stack: string): RollbackRecord |
   return !hold || (rollback.request?.atMs ?? 0) > hold.sinceMs ? rollback : null;
 }
 
+/** Whether a rollback keeps the stack from git's version. Its record alone does not tell, because that outlasts a revert. */
+export function isRolledBack(deps: StoredState, stack: string): boolean {
+  const rollback = readRollback(deps, stack);
+  return rollback !== null && !rollback.isReverted;
+}
+
+/** Returns the stack's rollback if this evaluation is of a version from git that the rollback does not keep out. */
+export function findOutdatedRollback(deps: StoredState, evaluated: EvaluatedStack): RollbackRecord | null {
+  const rollback = readRollback(deps, evaluated.name);
+  return rollback?.isHeld || evaluated.rolledBackFrom || isRejectedBy(rollback, evaluated) ? null : rollback;
+}
+
+/**
+ * Marks the rollback as reverted once the stack has converged on git's version, and removes the mark if git returns to
+ * the rejected one. A revert needs no deploy, so only the result of a reconcile shows it.
+ */
+export function trackRevert(deps: StoredState, evaluated: EvaluatedStack, isConverged: boolean): void {
+  const rollback = readRollback(deps, evaluated.name);
+  if (!rollback) return;
+  const { isReverted, ...unmarked } = rollback;
+  const { rollbacks } = deps.state.stack;
+  const isOutdated = findOutdatedRollback(deps, evaluated) !== null;
+  if (isReverted && !isOutdated) rollbacks.put(evaluated.name, unmarked);
+  if (!isReverted && isOutdated && isConverged) rollbacks.put(evaluated.name, { ...unmarked, isReverted: true });
+}
+
 export function deleteRollback(state: State, stack: string): void {
   state.stack.rollbacks.delete(stack);
   state.stack.resumedRollbacks.delete(stack);

@@ -30,6 +30,11 @@ export interface RollbackRecord {
   readonly request?: { readonly trigger: string; readonly atMs: number; readonly user?: string };
   /** Set if no new commit ends the rollback, but only `windlass resume`. */
   readonly isHeld?: true;
+  /**
+   * Set while git has returned to the version that runs, as after a revert. The stack then follows git, and the record
+   * stays only to keep out the rejected version, should git return to that. Absent in older records.
+   */
+  readonly isReverted?: true;
   /** What failed, if the rollback was automatic. Absent in older records. */
   readonly cause?: { readonly service?: string; readonly isHook?: true };
 }

@@ -1,9 +1,12 @@
 // Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
 
 import { describe, expect, it } from 'vitest';
+import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
+import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { findReplacement } from '../../../src/operations/guards/blocking-states.ts';
 import { listReplacements, stopReplacedCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
@@ -97,6 +100,30 @@ describe('a move to another node', () => {
     const [{ id }] = fleet.engine('b').containersOf('shop') as [never];
     await fleet.world.sim.apply();
     expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id }]);
+    fleet.expectOnlyOn('b');
+  });
+
+  it.each([
+    { isReverted: false, isCommitFirst: false, holds: ['restored'] },
+    { isReverted: false, isCommitFirst: true, holds: ['restored'] },
+    { isReverted: true, isCommitFirst: false, holds: [] },
+    { isReverted: true, isCommitFirst: true, holds: [] },
+  ])('holds the new copy only if a rollback is in force: %j', async ({ isReverted, isCommitFirst, holds }) => {
+    const fleet = await Fleet.deploy();
+    const { sim, ctx } = fleet.world;
+    const rejected = COMPOSE.replace('$PASSWORD', '$PASSWORD, RELEASE: "2"');
+    const readSnapshot = async () => ctx.reader.read(await sim.source.fetch());
+    await fleet.push(declare('a', rejected));
+    await sim.apply();
+    await sim.run(recordManualRollback(ctx.forNode('a'), 'shop@a', await readSnapshot(), undefined));
+    await sim.apply();
+    const compose = isReverted ? COMPOSE : rejected;
+    await fleet.push(declare('a', compose));
+    await sim.run(applyPlan(ctx, await sim.run(createPlan(ctx)), { trigger: 'test', prune: false }));
+
+    if (isCommitFirst) await fleet.push(declare('b', compose));
+    await fleet.run(await fleet.plan());
+    expect(fleet.world.ctx.deps.store.holds('shop@b').map(({ because }) => because)).toEqual(holds);
     fleet.expectOnlyOn('b');
   });
 

@@ -18,6 +18,7 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import { readLastManifest } from '../../backup/blob-writer.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { isRolledBack } from '../../reconcile/wanted-version.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
@@ -59,7 +60,7 @@ export const isMoveToNode = ({
 
 /** A stack that followed git on its old node does so on the new one, unless the request made it differ from git. */
 export function toRestoreRequest(
-  { deps: { state } }: OperationContext,
+  { deps }: OperationContext,
   plan: Omit<ClonePlan, 'live' | 'restore' | 'lines'>,
   archive: string,
   wasHeld = false,
@@ -69,7 +70,7 @@ export function toRestoreRequest(
     isMoveToNode(plan) &&
     plan.archive === null &&
     Object.keys(overrides).every((key) => key === 'images') &&
-    state.stack.rollbacks.get(stack) === null &&
+    !isRolledBack(deps, stack) &&
     !wasHeld;
   return {
     ...overrides,
