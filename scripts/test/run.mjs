@@ -11,12 +11,14 @@ import {
   ensureImages,
   log,
   main,
+  root,
   run,
   SetUpError,
   scratchFolder,
 } from '../setup/set-up.mjs';
 
 const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
+const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
 
 const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
 const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
@@ -65,7 +67,6 @@ async function selectFiles(folder) {
   const list = path.join(folder, 'files.json');
   const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...cliArgs]);
   if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
-  const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
   const files = JSON.parse(readFileSync(list, 'utf8')).filter(
     // For a full sweep, Vitest lists only the files of the release suite.
     (file) => suite === 'release' || (suite === 'main' && hasSelection) || getSuite(file) === suite,
@@ -79,6 +80,8 @@ async function setUp(files, engine) {
   await engine;
   const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
   await run('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
+  // If this fails, the script prints the cure, and the tests that need restic fail.
+  if (files.some((file) => getSuite(file) !== 'main')) await run(path.join(root, 'scripts', 'restic'), ['ensure']);
   if (!engine && files.some(({ projectName }) => /e2e|integration|histories|release/.test(projectName)))
     await setUpEngine();
 }

@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import { Fleet } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
 
@@ -25,8 +24,6 @@ const listArchives = async (...args: string[]): Promise<unknown> =>
   JSON.parse((await fleet.query('backups', 'list', '-o', 'json', '--config', config, ...args)).out);
 
 beforeAll(async () => {
-  // `protect` proposes restic wherever it finds it.
-  ensureRestic();
   fleet.owns(STACK, STATELESS, `${STACK}-drill`);
   fleet.removeLeftovers();
   fleet.push({

@@ -2,7 +2,6 @@
 // guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
 
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import { sweep } from '../sweep.ts';
 import { ensurePostgresImages } from './app-images/postgres-images.ts';
 import { performStep } from './guides/perform-step.ts';
@@ -36,11 +35,7 @@ const PATHS: readonly (readonly string[])[] = [
 const SAMPLE = /getting-started|restore\.md|protect-all|apps-repository|not-ready/;
 
 describe('a reader can follow', () => {
-  beforeAll(() => {
-    // `protect` proposes restic wherever it finds it.
-    ensureRestic();
-    return ensurePostgresImages();
-  }, 900_000);
+  beforeAll(() => ensurePostgresImages(), 900_000);
 
   // They run side by side, because each mostly waits for its deploys to settle.
   for (const path of sweep(PATHS, (pages) => SAMPLE.test(pages.at(-1)!)))

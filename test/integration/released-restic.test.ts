@@ -1,10 +1,7 @@
 // The restic repositories that a release wrote give their data back. What needs no restic is in test/compat.
 import { readFileSync, rmSync } from 'node:fs';
-import { beforeAll, expect, it } from 'vitest';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
+import { expect, it } from 'vitest';
 import { Installation, THIRD_RELEASE } from '../compat/release.ts';
-
-beforeAll(ensureRestic);
 
 it.each([
   { source: 'main repository', flags: [], lost: [] },

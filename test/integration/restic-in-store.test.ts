@@ -18,7 +18,6 @@ import { toStream } from '../../src/core/async/to-stream.ts';
 import { copyArchive } from '../../src/operations/archive/copy-archive.ts';
 import type { ArchiveStore } from '../../src/ports/archive-store.ts';
 import { readAll } from '../adapters/archive/store-fixture.ts';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import {
   backUpFolder,
   flipByte,
@@ -50,7 +49,6 @@ let first: TreeArchive;
 let second: TreeArchive;
 
 beforeAll(async () => {
-  ensureRestic();
   fs.mkdirSync(join(data, 'album [1]/empty'), { recursive: true });
   fs.writeFileSync(join(data, 'album [1]/photo'), photo);
   fs.linkSync(join(data, 'album [1]/photo'), join(data, 'album [1]/same'));

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
@@ -13,7 +13,7 @@ import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { ArchiveStore } from '../../src/ports/archive-store.ts';
 import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
-import { ensureRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
+import { makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { payloadOf, SAMPLE_TEXTS, sampleManifest, VOLUME_TEXT } from '../core/archive/sample.ts';
 
 const TIMEOUT_MS = 90_000;
@@ -21,7 +21,6 @@ const signal = new AbortController().signal;
 
 let world: ResticWorld;
 const opened: ArchiveStore[] = [];
-beforeAll(ensureRestic, TIMEOUT_MS);
 afterEach(async () => {
   for (const store of opened.splice(0)) await store.close();
   world.dispose();

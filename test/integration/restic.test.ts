@@ -17,7 +17,7 @@ import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
-import { ensureRestic, fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
+import { fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-restic';
@@ -86,7 +86,6 @@ const noise = (sizeBytes: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(sizeBytes));
 
 beforeAll(async () => {
-  ensureRestic();
   world = makeWorld();
   fleet = new Fleet();
   fleet.owns(STACK, COPY);

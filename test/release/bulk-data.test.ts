@@ -1,8 +1,7 @@
 // Tests on a real engine what the copies of rehearsals and drills get of the data in `backup.bulk`, from tar and from restic.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { beforeAll, expect, it } from 'vitest';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
+import { expect, it } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 
 const PHOTOS = 600;
@@ -19,8 +18,6 @@ const CHECK = [
   'test "$(stat -c %a /uploads)" = 750',
   'echo seen $(find /uploads /html -name "*.jpg" | wc -l) $(find /uploads -name "*.jpg" | sort | head -n 1)',
 ].join(' && ');
-
-beforeAll(ensureRestic, 600_000);
 
 it.for(['tar', 'restic'])('leaves out the photos of a %s archive', { timeout: 600_000 }, async (format, context) => {
   const name = `wlt-bulk-${format}`;

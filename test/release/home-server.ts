@@ -2,7 +2,6 @@
 // SQLite, and a blog that also mounts a host folder. The functions use the applications only through HTTP.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { SystemdHost } from '../hosts/systemd/systemd-host.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
@@ -95,7 +94,6 @@ export const PROJECT_FILES = {
 
 /** Gives the host the images, and this machine's restic, which needs only the C library. */
 export async function installSoftware(host: SystemdHost): Promise<void> {
-  execFileSync(join(import.meta.dirname, '../../scripts/restic'), { stdio: 'pipe' });
   copyFileSync(execFileSync('which', ['restic'], { encoding: 'utf8' }).trim(), host.locate('/usr/bin/restic'));
   await Promise.all([MARIADB_IMAGE, MEDIAWIKI_IMAGE, GITEA_IMAGE].map(ensureImage));
   await host.loadImages(Object.values(IMAGES));

@@ -2,7 +2,6 @@
 // to take away.
 import { dirname } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
 import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
@@ -89,7 +88,6 @@ it.concurrent('Use a secret store', PATIENTLY, async (context) => {
 });
 
 it.concurrent('Back up a large library', PATIENTLY, async (context) => {
-  ensureRestic();
   const { terminal, follow, run } = await startTrial(context);
   terminal.substitute('gallery', `${terminal.prefix}gallery`);
   await follow('guides/back-up-a-large-library.md');

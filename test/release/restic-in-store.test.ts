@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
@@ -23,7 +23,7 @@ import { generateAgeKey } from '../adapters/archive/encryption/encryption-fixtur
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3/s3-double.ts';
 import { PASSWORD, SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { openWatchedStore } from '../adapters/restic/crashing-store.ts';
-import { ensureRestic, makeWorld } from '../adapters/restic/real-restic.ts';
+import { makeWorld } from '../adapters/restic/real-restic.ts';
 import {
   backUpFolder,
   flipByte,
@@ -39,8 +39,6 @@ const TIMEOUT = { timeout: 900_000 };
 const MIB = 1024 * 1024;
 const programs = { run, spawnStream };
 const CRASHING_STORE = join(import.meta.dirname, '../adapters/restic/crashing-store.ts');
-
-beforeAll(ensureRestic, TIMEOUT.timeout);
 
 function setUp() {
   const dir = mkdtempSync(join(tmpdir(), 'wlt-in-store-'));

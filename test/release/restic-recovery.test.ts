@@ -3,9 +3,8 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3/s3-double.ts';
-import { ensureRestic } from '../adapters/restic/real-restic.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { GuideShell } from '../integration/guides/lost-host.ts';
@@ -15,8 +14,6 @@ const COMPOSE = `services:
 volumes: { data: {} }
 `;
 const STACK_FILE = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { restic: ["**"], quiesce: auto }\n';
-
-beforeAll(ensureRestic);
 
 it('recovers from the replica once restic is installed', async () => {
   const stack = 'wlt-restic-lost';

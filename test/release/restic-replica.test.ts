@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
@@ -15,14 +15,12 @@ import { generateAgeKey } from '../adapters/archive/encryption/encryption-fixtur
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3/s3-double.ts';
 import { PASSWORD, SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
-import { ensureRestic, makeWorld } from '../adapters/restic/real-restic.ts';
+import { makeWorld } from '../adapters/restic/real-restic.ts';
 import { payloadOf, SAMPLE_TEXTS, sampleManifest, VOLUME_TEXT } from '../core/archive/sample.ts';
 
 const TIMEOUT = { timeout: 600_000 };
 const MIB = 1024 * 1024;
 const signal = new AbortController().signal;
-
-beforeAll(ensureRestic, TIMEOUT.timeout);
 
 async function setUp() {
   const world = makeWorld();

@@ -14,21 +14,20 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { type ProgramInput, type Programs, run, spawnStream } from '../../src/adapters/process/run.ts';
 import { ResticRepository, type ResticRepositoryOptions } from '../../src/adapters/restic/repository.ts';
 import type { ResticLocation } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { RepositoryPutResult } from '../../src/ports/blob-repository.ts';
 import { catchFaultText, readAll } from '../adapters/archive/store-fixture.ts';
-import { ensureRestic, fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
+import { fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
 
 const TIMEOUT_MS = 90_000;
 const signal = new AbortController().signal;
 const none = async (): Promise<ReadonlySet<string>> => new Set();
 
 let world: ResticWorld;
-beforeAll(ensureRestic, TIMEOUT_MS);
 afterEach(() => world.dispose());
 
 const setUp = (how: 'made' | 'empty' = 'made'): ResticWorld => {

@@ -1,4 +1,4 @@
-// Provides tests with a real restic, installed by scripts/restic, and copies of one empty repository.
+// Provides tests with copies of one empty repository for the real restic, which scripts/test/run.mjs installs.
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createHash, randomBytes, scryptSync } from 'node:crypto';
 import {
@@ -12,15 +12,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative, resolve } from 'node:path';
+import { join, relative } from 'node:path';
 
-const SCRIPT = resolve(import.meta.dirname, '../../../scripts/restic');
 export const PASSWORD = 'correct horse battery staple';
-
-/** Throws the script's error if restic is unavailable, so that its tests fail instead of being skipped. */
-export function ensureRestic(): void {
-  execFileSync('bash', [SCRIPT], { stdio: ['ignore', 'inherit', 'pipe'], encoding: 'utf8' });
-}
 
 export interface ResticWorld {
   readonly dir: string;
