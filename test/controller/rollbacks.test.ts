@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { createPlan } from '../../src/app/deployments/plan.ts';
 import { addReviews } from '../../src/app/deployments/plan-review.ts';
+import { updateStatus } from '../../src/app/deployments/record-status.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
 import { resumeStack } from '../../src/app/stacks/holds.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -77,6 +78,24 @@ describe('a manual rollback', () => {
     expect((await readStatus(fleet)).rollback).toMatchObject({ isHeld: true, requestedBy: 'anna' });
     await resume(fleet);
     await fleet.until({ shop: READY });
+  });
+
+  it('is not stalled again by a reconcile that began before the resume', async () => {
+    const fleet = await ReleaseFleet.install();
+    const { sim } = fleet;
+    await fleet.release({ release: 2 }, READY);
+    await fleet.rollBack(true);
+    await fleet.stop();
+    const evaluate = async () => (await sim.run(createPlan(sim.ctx, ['shop']))).evaluations[0];
+    const report = (evaluated, kind) => {
+      updateStatus(sim.ctx, evaluated, evaluated.snapshot, { kind });
+      return sim.deps.store.conditions('shop').find(({ type }) => type === 'Stalled')?.status;
+    };
+    const rolledBack = await evaluate();
+    expect(report(rolledBack, 'in-sync')).toBe('True');
+    await resume(fleet);
+    expect(report(rolledBack, 'in-sync')).toBe('False');
+    expect(report(await evaluate(), 'progressing')).toBe('False');
   });
 });
 

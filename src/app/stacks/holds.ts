@@ -68,6 +68,13 @@ export function liftHolds(
   const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
+  // The resumed rollback is recorded with the pull requests that are open now, because the same version may fail and be
+  // rolled back again before the pull request with the fix is merged.
+  const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);
+  if (rollback) state.stack.resumedRollbacks.put(stack, { digest: rollback.digest, pullRequests });
+  state.stack.rollbacks.delete(stack);
+  state.stack.rejectedImages.delete(stack);
+  // This comes last, because the controller stalls the stack again as long as it finds the rollback.
   if (rollback)
     endStall(ctx.deps, stack, [
       'RolledBack',
@@ -77,11 +84,5 @@ export function liftHolds(
       'CrashLoop',
       'Unhealthy',
     ]);
-  // The resumed rollback is recorded with the pull requests that are open now, because the same version may fail and be
-  // rolled back again before the pull request with the fix is merged.
-  const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);
-  if (rollback) state.stack.resumedRollbacks.put(stack, { digest: rollback.digest, pullRequests });
-  state.stack.rollbacks.delete(stack);
-  state.stack.rejectedImages.delete(stack);
   return lifted;
 }

@@ -21,7 +21,7 @@ import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
 import { isRestoredHold } from '../reconcile/request-holds.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { concernsCommit } from '../reconcile/stack-versions.ts';
-import { findRestoredHold, isRejectedBy, readRollback } from '../reconcile/wanted-version.ts';
+import { deleteRollback, findRestoredHold, isRejectedBy, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -100,7 +100,7 @@ export function finishImageRollback(state: State, stack: string): void {
   const record = state.stack.rollbacks.get(stack);
   if (!record) return;
   const { images: _deployed, ...rest } = record;
-  if (record.isImageOnly && !record.isHeld) state.stack.rollbacks.delete(stack);
+  if (record.isImageOnly && !record.isHeld) deleteRollback(state, stack);
   else state.stack.rollbacks.put(stack, rest);
 }
 

@@ -1,5 +1,5 @@
 // Lets a stalled stack try again, when the operator asks for that.
-import type { Reason } from '../../core/status/condition.ts';
+import type { Condition, Reason } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** Gives a failed one-shot, pre phase, start-first update or rehearsal its attempts again. */
@@ -26,12 +26,16 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
  * and `windlass wait` would report it at once.
  */
 export function endStall({ store, clock }: Dependencies, stack: string, reasons: readonly Reason[]): void {
-  const conditions = store
-    .conditions(stack)
-    .map((condition) =>
-      condition.type === 'Stalled' && reasons.includes(condition.reason)
-        ? ({ ...condition, status: 'False', reason: 'Idle', message: '', sinceMs: clock.nowMs() } as const)
-        : condition,
-    );
-  store.putConditions(stack, conditions);
+  store.putConditions(stack, withoutStall(store.conditions(stack), reasons, clock.nowMs()));
 }
+
+export const withoutStall = (
+  conditions: readonly Condition[],
+  reasons: readonly Reason[],
+  nowMs: number,
+): readonly Condition[] =>
+  conditions.map((condition) =>
+    condition.type === 'Stalled' && reasons.includes(condition.reason)
+      ? { ...condition, status: 'False', reason: 'Idle', message: '', sinceMs: nowMs }
+      : condition,
+  );

@@ -17,8 +17,9 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
+import { withoutStall } from './reset-one-shot-attempts.ts';
 import { assessRunningStack } from './update-health.ts';
-import { isRollback, trackRevert } from './wanted-version.ts';
+import { isRollback, isRollbackResumed, trackRevert } from './wanted-version.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;
@@ -81,7 +82,9 @@ export function updateStackStatus(
     failures: result.failures,
     recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
   });
-  store.putConditions(stack, status.conditions);
+  // A reconcile that began before a resume still sees the rollback, and `windlass wait` would end on that stall.
+  const endedStalls = isRollbackResumed(deps, stack) ? (['RolledBack', 'RollbackFailed'] as const) : [];
+  store.putConditions(stack, withoutStall(status.conditions, endedStalls, nowMs));
   const isReady = status.conditions.some((condition) => condition.type === 'Ready' && condition.status === 'True');
   if (wasFailing)
     updateHealthRecord(deps, stack, {

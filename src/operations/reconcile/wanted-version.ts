@@ -63,6 +63,10 @@ export function isRolledBack(deps: StoredState, stack: string): boolean {
   return rollback !== null && !rollback.isReverted;
 }
 
+/** Whether the operator has ended the stack's latest rollback with `windlass resume`. */
+export const isRollbackResumed = ({ state }: StoredState, stack: string): boolean =>
+  state.stack.resumedRollbacks.get(stack) !== null && state.stack.rollbacks.get(stack) === null;
+
 /** Returns the stack's rollback if this evaluation is of a version from git that the rollback does not keep out. */
 export function findOutdatedRollback(deps: StoredState, evaluated: EvaluatedStack): RollbackRecord | null {
   const rollback = readRollback(deps, evaluated.name);
