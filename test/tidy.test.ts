@@ -131,6 +131,7 @@ const SYNCHRONOUS_FILE_CALLS = {
     'bootstrap/package-files.ts',
     'bootstrap/settings/',
     'bootstrap/source.ts',
+    'code-cache.ts',
     'server/listen.ts',
   ],
   "outside the controller's process": [
@@ -146,7 +147,7 @@ const SYNCHRONOUS_FILE_CALLS = {
 };
 
 /** Entry points, which need no importer. */
-const ENTRIES = new Set(['main.ts', 'select-node.ts']);
+const ENTRIES = new Set(['main.ts', 'select-node.ts', 'code-cache.ts']);
 
 function listFiles(folder: string): string[] {
   return readdirSync(folder).flatMap((name) => {

@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { ensureDependencies, isPresent, log, main, root, run } from '../setup/set-up.mjs';
 import { bundleDashboard } from './bundle-dashboard.mjs';
 import { bundleProgram } from './bundle-program.mjs';
+import { moveChunksToScripts } from './chunk-scripts.mjs';
 import { undoNestedGlobalInstall } from './global-git-install.mjs';
 
 const dist = path.join(root, 'dist');
@@ -49,7 +50,8 @@ await main(async () => {
       return code;
     }
   }
-  await bundleProgram(['src/main.ts'], path.join(dist, 'bundle'));
+  await bundleProgram(['src/main.ts', 'src/code-cache.ts'], path.join(dist, 'bundle'));
+  await moveChunksToScripts(path.join(dist, 'bundle'));
   await bundleDashboard();
   writeFileSync(entry, LAUNCHER + START);
   chmodSync(entry, 0o755);
