@@ -41,6 +41,8 @@ export interface DeployRun {
    * not while it settles, so that waiting never blocks another stack.
    */
   readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
+  /** Set if the deploy is a step of a restore or an upgrade, which keeps all other work off the stack until it ends. */
+  readonly isNested: boolean;
   /** Aborts at a graceful stop, which lets running steps finish. */
   readonly stop?: AbortSignal | undefined;
   /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */

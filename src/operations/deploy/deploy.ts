@@ -103,11 +103,11 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   );
   return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) => {
     for (const { stack, operation } of entries) if (operation !== 'heal') endRemedyTurn(options.ctx.deps, stack);
-    return runDeploy({ ...options, signal });
+    return runDeploy({ ...options, signal, isNested });
   });
 }
 
-async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
+async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): Promise<DeployOutcome> {
   const { ctx, stacks } = options;
   const { deps } = ctx;
   const { store, clock } = deps;
@@ -130,6 +130,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
     scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
+    isNested: options.isNested,
     stop: options.stop,
     upgradeDatabases: options.upgradeDatabases,
     ...(options.superseded ? { superseded: options.superseded } : {}),

@@ -21,11 +21,17 @@ export const isStoppedByHand = ({ store }: Dependencies, stack: string): boolean
   store.holds(stack).some(({ kind }) => kind === 'stopped');
 
 /**
+ * The turn of a deploy that is a step of another operation, such as an upgrade. No job or backup may start before that
+ * operation ends, so there is nobody to leave the stack to. The only blockers would be the operation's own records.
+ */
+const UNSHARED_TURN: RehearsalTurn = { leave: (work) => work(), take: async () => {} };
+
+/**
  * Runs `work`, the rehearsal, which may leave the live stack to other operations. When it has succeeded, the deploy has
  * the stack to itself again.
  */
 export async function withRehearsalTurn(
-  { ctx, deps, stacks }: DeployRun,
+  { ctx, deps, stacks, isNested }: DeployRun,
   stack: string,
   { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
   work: (signal: AbortSignal, turn: RehearsalTurn) => Promise<void>,
@@ -65,8 +71,9 @@ export async function withRehearsalTurn(
         stack,
         `the update waits for its rehearsal, which has been running ${formatSince(read().sinceMs)}`,
       );
-      await work(signal, { leave: (slow) => withoutLease(deps, stack, slow), take });
-      await take();
+      const turn: RehearsalTurn = isNested ? UNSHARED_TURN : { leave: (slow) => withoutLease(deps, stack, slow), take };
+      await work(signal, turn);
+      await turn.take();
       showProgress(deps, stack, 'reconciliation in progress');
     });
   } catch (error) {
