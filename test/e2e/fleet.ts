@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PROGRAM } from '../program.ts';
+import type { Settings } from '../protect.ts';
 
 export interface CommandOutput {
   readonly code: number;
@@ -59,10 +60,15 @@ export class Fleet {
   readonly #projects = new Set<string>();
   readonly #running: RunningController[] = [];
   readonly #settle: string;
+  readonly #settings: Settings | undefined;
 
-  /** A deploy notices a crash only within `settle`, so shorten it only for services that never crash. */
-  constructor({ settle = '1s' } = {}) {
+  /**
+   * A deploy notices a crash only within `settle`, so shorten it only for services that never crash. Each push adds
+   * `settings` to the stacks.
+   */
+  constructor({ settle = '1s', settings }: { readonly settle?: string; readonly settings?: Settings } = {}) {
     this.#settle = settle;
+    this.#settings = settings;
     this.dir = mkdtempSync(join(tmpdir(), 'wlt-'));
     this.bare = join(this.dir, 'fleet.git');
     this.clone = join(this.dir, 'clone');
@@ -97,6 +103,7 @@ export class Fleet {
       const project = /^stacks\/([^/.]+)/.exec(path)?.[1];
       if (project) this.#projects.add(project);
     }
+    this.#settings?.write(this.clone);
     this.git(this.clone, 'add', '-A');
     this.git(this.clone, 'commit', '-q', '--allow-empty', '-m', subject);
     this.git(this.clone, 'push', '-q', 'origin', 'HEAD:main');

@@ -9,6 +9,7 @@ import { SigningFixture } from '../cli/signing-fixture.ts';
 import { type CommandOutput, until } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
 import { PROGRAM } from '../program.ts';
+import type { Settings } from '../protect.ts';
 import type { NodeSettings } from './host.ts';
 import { readIfExists } from './processes.ts';
 
@@ -20,15 +21,18 @@ export class RemoteFleet {
   /** The output of all controllers so far. */
   log = '';
   #controller: ChildProcess | null = null;
+  readonly #settings: Settings | undefined;
 
+  /** Each push adds `settings` to the stacks. The other options are keys of windlass.yaml. */
   constructor(
     nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string; readonly overlay?: string }>>,
-    settings: object = {},
+    { settings, ...keys }: { readonly settings?: Settings; readonly [key: string]: unknown } = {},
   ) {
+    this.#settings = settings;
     const url = this.#clone.file('fleet.git');
     this.#clone.sh('git', 'init', '-q', '--bare', '-b', 'main', url);
     this.#clone.git('remote', 'add', 'origin', url);
-    const config = { apiVersion: 'windlass/v1', kind: 'Controller', state: this.state, nodes, ...settings };
+    const config = { apiVersion: 'windlass/v1', kind: 'Controller', state: this.state, nodes, ...keys };
     writeFileSync(this.#clone.file('windlass.yaml'), stringify({ ...config, sources: [{ url, poll: '1s' }] }));
   }
 
@@ -47,8 +51,10 @@ export class RemoteFleet {
       if (text === null) rmSync(file, { recursive: true });
       else writeFileSync(file, text);
     }
+    const hasChanges = Object.keys(files).length > 0;
+    if (hasChanges) this.#settings?.write(this.#clone.fleet);
     this.#clone.git('add', '--all');
-    if (Object.keys(files).length > 0) this.#clone.git('commit', '-q', '-m', 'Change');
+    if (hasChanges) this.#clone.git('commit', '-q', '-m', 'Change');
     this.#clone.git('push', '-q', 'origin', 'main');
     return this.#clone.git('rev-parse', 'HEAD');
   }
