@@ -18,13 +18,14 @@ import { buildTar, file, folder } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, until } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
+import { PROTECTED } from '../protect.ts';
 
 const PROJECT = 'wlt-node-data';
 const STACK = `${PROJECT}@attic`;
 const CONTAINER = `${PROJECT}-app-1`;
 const { signal } = new AbortController();
 const restoreOptions = { signal, backup: () => Promise.reject(new Error('no safety archive')) };
-const fleet = new Fleet();
+const fleet = new Fleet({ settings: PROTECTED });
 const hostRoot = join(fleet.dir, 'srv');
 const uploads = join(fleet.state, 'stacks', STACK, 'tree/shop/uploads');
 const settings = join(uploads, '../config/app.ini');
@@ -64,6 +65,14 @@ const describeData = (): Promise<string> =>
 const damageData = (word: string): Promise<string> =>
   shell(`for folder in ${folders.join(' ')}; do rm -f $folder/tagged; echo ${word} > $folder/new; done
   echo ${word} | tee ${settings} > ${hostRoot}/app.db; chown 0 ${hostRoot}/app.db`).then(describeData);
+
+const declareStack = (backup = {}): string =>
+  stringify({ apiVersion: 'windlass/v1', kind: 'Stack', node: 'attic', backup: { hostPaths: [hostRoot], ...backup } });
+
+async function apply(): Promise<void> {
+  const { code, out, err } = await fleet.windlass('apply', '--yes');
+  expect(code, out + err).toBe(0);
+}
 
 function withPayloads(override: (payloads: Payloads) => Partial<Payloads>): OperationContext {
   const ports = deps.nodePorts!.get('attic')!;
@@ -109,10 +118,9 @@ services:
 volumes: { data: {} }
 `,
     'shop/config/app.ini': 'from git',
-    'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nnode: attic\nbackup: { hostPaths: [${hostRoot}] }\n`,
+    'shop/stack.yaml': declareStack(),
   });
-  const applied = await fleet.windlass('apply', '--yes');
-  expect(applied.code, applied.out + applied.err).toBe(0);
+  await apply();
   const mounts: { Source: string }[] = JSON.parse(await attic.docker('inspect', '-f', '{{json .Mounts}}', CONTAINER));
   folders = mounts.map(({ Source }) => Source).filter((path) => !/(app\.db|config)$/.test(path));
   await shell(`for folder in ${folders.join(' ')}; do
@@ -197,6 +205,9 @@ it('restores every attribute on the node, and later removes the replaced data th
 });
 
 it('stores no archive of a read that is cut, and restarts the service when the node returns', async () => {
+  // The cut must meet a tar that is read while the service is stopped.
+  fleet.push({ 'shop/stack.yaml': declareStack({ restic: [], quiesce: { app: 'stop' } }) });
+  await apply();
   await attic.docker('exec', CONTAINER, 'dd', 'if=/dev/urandom', 'of=/data/large', 'bs=1M', 'count=128');
   const cutting = withPayloads((payloads) => ({
     read(source, options) {

@@ -1,11 +1,12 @@
 // Moves PostgreSQL under write load from an SSH node to a TLS node on a signed request, with and without failures.
 // The full sweep kills the controller and cuts the link at each of the ten points.
 import { resolve } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { MOVE_POINTS, type MovePointName } from '../hosts/move-points.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
+import { PLAIN, PROTECTED, type Settings } from '../protect.ts';
 import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const STACK = 'wlt-nmove';
@@ -15,7 +16,6 @@ const ALL_POINTS = Object.keys(MOVE_POINTS) as MovePointName[];
 const KILL_POINTS = sweep(ALL_POINTS, ['source-stop']);
 const CUT_POINTS = sweep(ALL_POINTS, ['target-ready']);
 const PAUSE_HOOK = resolve(import.meta.dirname, '../hosts/pause-at-move-point.ts');
-const TEST_MS = 480_000;
 
 /**
  * Inserts ten rows a second through the host's published port, and prints each one only after its commit was
@@ -56,7 +56,8 @@ const waitForWrites = (host: Host): Promise<unknown> =>
   );
 
 /** Deploys the database, puts it under load and requests the move. Returns once the controller is paused at `point`. */
-async function startMove(point?: MovePointName): Promise<void> {
+async function startMove(settings: Settings, point?: MovePointName): Promise<void> {
+  fleet = new RemoteFleet({ source: source.getSettings('ssh'), target: target.getSettings('tls') }, { settings });
   const vars = `{ image: "${IMAGE}" }`;
   fleet.push({
     [`stacks/${STACK}.yaml`]: `apiVersion: windlass/v1\nkind: Stack\napp: postgres\nnode: source\nvars: ${vars}\nports: { postgres: ["5432:5432"] }\n`,
@@ -80,7 +81,7 @@ async function startMove(point?: MovePointName): Promise<void> {
 async function expectCompleteMove(): Promise<void> {
   // Polling the CLI would slow the controller down.
   const ended = new RegExp(`request ${REQUEST} (succeeded|failed|indeterminate|refused)`);
-  await fleet.waitFor(() => ended.test(fleet.log), Boolean, 300_000);
+  await fleet.waitFor(() => ended.test(fleet.log), Boolean);
   expect(await fleet.readJson('requests', REQUEST), fleet.log).toMatchObject({ snapshot: { state: 'succeeded' } });
   await waitForWrites(target);
 
@@ -109,9 +110,6 @@ beforeAll(async () => {
 });
 afterAll(() => set?.stop());
 
-beforeEach(() => {
-  fleet = new RemoteFleet({ source: source.getSettings('ssh'), target: target.getSettings('tls') });
-});
 afterEach(async () => {
   await fleet.dispose();
   await Promise.all(
@@ -125,23 +123,23 @@ afterEach(async () => {
   );
 });
 
-describe('a move loses no acknowledged row and never has two writers', { timeout: TEST_MS }, () => {
+describe('a move loses no acknowledged row and never has two writers', () => {
   // The generated histories have such a move too.
   if (IS_FULL_SWEEP)
-    it('without a failure', async () => {
-      await startMove();
+    it('without a failure, on plain settings', async () => {
+      await startMove(PLAIN);
       await expectCompleteMove();
     });
 
   it.each(KILL_POINTS)('with the controller killed at %s', async (point) => {
-    await startMove(point);
+    await startMove(PROTECTED, point);
     await fleet.killController();
     fleet.startController();
     await expectCompleteMove();
   });
 
   it.each(CUT_POINTS)('with the link cut at %s', async (point) => {
-    await startMove(point);
+    await startMove(PROTECTED, point);
     const host = set.hosts[MOVE_POINTS[point].node];
     await host.cutLink();
     const logLength = fleet.log.length;

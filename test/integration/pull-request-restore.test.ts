@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest'
 import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Gitea, type GiteaRepository, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM, warmStart } from '../program.ts';
+import { PROTECTED } from '../protect.ts';
 import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-pr-shop';
@@ -148,7 +149,7 @@ ${anchor}
 }
 
 beforeAll(async () => {
-  fleet = new Fleet();
+  fleet = new Fleet({ settings: PROTECTED });
   fleet.owns(STACK);
   fleet.removeLeftovers();
   gitea = await startGitea();

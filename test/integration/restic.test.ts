@@ -19,6 +19,7 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-restic';
 const COPY = 'wlt-restic-copy';
@@ -87,7 +88,7 @@ const noise = (sizeBytes: number): Buffer =>
 
 beforeAll(async () => {
   world = makeWorld();
-  fleet = new Fleet();
+  fleet = new Fleet({ settings: PROTECTED });
   fleet.owns(STACK, COPY);
   fleet.removeLeftovers();
   writeFileSync(
@@ -101,7 +102,8 @@ archives:
 `,
   );
   fleet.push({
-    [`stacks/${STACK}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { restic: ["**"] }\n',
+    // The tests ask whether a backup has stopped, killed and restarted the service.
+    [`stacks/${STACK}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop } }\n',
     [`stacks/${STACK}/compose.yaml`]: `services:
   web:
     image: windlass-test/busybox:1

@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 
 const PHOTOS = 600;
 const PHOTO = Buffer.alloc(70_000, 'photo');
@@ -21,7 +22,7 @@ const CHECK = [
 
 it.for(['tar', 'restic'])('leaves out the photos of a %s archive', { timeout: 600_000 }, async (format, context) => {
   const name = `wlt-bulk-${format}`;
-  const fleet = new Fleet({ settle: '0s' });
+  const fleet = new Fleet({ settle: '0s', settings: PROTECTED });
   context.onTestFinished(() => fleet.dispose());
   fleet.owns(name, `${name}-drill`);
   fleet.removeLeftovers();
@@ -47,7 +48,7 @@ it.for(['tar', 'restic'])('leaves out the photos of a %s archive', { timeout: 60
     [`stacks/${name}/stack.yaml`]: JSON.stringify({
       apiVersion: 'windlass/v1',
       kind: 'Stack',
-      backup: { bulk: ['uploads', './html/data'], restic: format === 'restic' ? ['**'] : [] },
+      backup: { bulk: ['uploads', './html/data'], ...(format === 'tar' && { restic: [] }) },
       hooks: { test: [{ exec: { service: 'app', command: ['sh', '-c', CHECK] } }] },
     }),
   });

@@ -9,6 +9,7 @@ import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
 import { POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
+import { PLAIN, PROTECTED } from '../protect.ts';
 
 const PROJECT = 'wlt-dumps';
 const STACK = `${PROJECT}@attic`;
@@ -78,6 +79,8 @@ const declare = (kind: string, fields: object): string => stringify({ apiVersion
 let hosts: HostSet<'attic' | 'spare'>;
 let host: Host;
 let fleet: RemoteFleet;
+/** The stack starts without the settings, because the first test declares its databases while they run. */
+let settings = PLAIN;
 let archive: string;
 const archived = { pg: 0, maria: 0 };
 const written = { pg: 0, maria: 0 };
@@ -107,10 +110,13 @@ beforeAll(async () => {
   const images = [POSTGRES_15_IMAGE.tag, MARIADB_IMAGE.tag, 'windlass-test/busybox:1'];
   hosts = await startHosts(['attic', 'spare'], { images });
   host = hosts.hosts.attic;
-  fleet = new RemoteFleet({
-    attic: host.getSettings('ssh'),
-    spare: hosts.hosts.spare.getSettings('tls'),
-  });
+  fleet = new RemoteFleet(
+    {
+      attic: host.getSettings('ssh'),
+      spare: hosts.hosts.spare.getSettings('tls'),
+    },
+    { settings: { ...PROTECTED, write: (clone) => settings.write(clone) } },
+  );
   fleet.push({
     [`${PROJECT}/compose.yaml`]: stringify(COMPOSE),
     [`${PROJECT}/init/orders.sql`]: 'CREATE TABLE orders (id INT PRIMARY KEY);\n',
@@ -131,11 +137,13 @@ it('declares and backs up the databases without a restart or a failed query', as
   await shell('store', 'echo archived > /store/value');
   await shell('pg', `echo archived > "$PGDATA/../beside"; psql -U shop -c "ALTER SYSTEM SET work_mem = '7MB'"`);
   const job = { context: 'exec', service: 'store' };
+  settings = PROTECTED;
   const commit = fleet.push({
     [`${PROJECT}/save.job.yaml`]: declare('Job', { ...job, script: 'cp /store/value /dump' }),
     [`${PROJECT}/load.job.yaml`]: declare('Job', { ...job, script: 'cat /dump/value >> /store/value' }),
     [`${PROJECT}/stack.yaml`]: declare('Stack', {
       node: 'attic',
+      // `protect` declares no databases in a stack that has dump jobs.
       databases: { pg: 'postgres', maria: 'mariadb' },
       backup: {
         dump: ['save'],
@@ -162,7 +170,7 @@ it('declares and backs up the databases without a restart or a failed query', as
   expect(backup.err).not.toContain('warning');
   archive = backup.out.trim();
   const { databases, version } = await readManifest(archive);
-  expect(version).toBe(7);
+  expect(version).toBe(8);
   expect(await describeServers()).toBe(servers);
   for (const server of SERVERS) {
     archived[server] = databases?.find(({ service }) => service === server)?.tables[0]?.rows ?? 0;

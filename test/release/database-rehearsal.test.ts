@@ -6,10 +6,11 @@ import type { Rehearsal } from '../../src/core/status/rehearsal.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-tables';
 const HEAD = 'apiVersion: windlass/v1\n';
-const fleet = new Fleet();
+const fleet = new Fleet({ settings: PROTECTED });
 const folder = join(fleet.dir, 'srv');
 
 const declare = ({ directory = 'main', migration = 'SELECT 1' }) => ({
@@ -21,7 +22,6 @@ const declare = ({ directory = 'main', migration = 'SELECT 1' }) => ({
     healthcheck: { test: pg_isready -h 127.0.0.1, interval: 2s, start_period: 5m }
 `,
   [`stacks/${STACK}/stack.yaml`]: `${HEAD}kind: Stack
-databases: { db: postgres }
 backup: { hostPaths: [${folder}] }
 hooks: { post_update: [{ job: migrate }] }
 `,

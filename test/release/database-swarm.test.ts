@@ -5,6 +5,7 @@ import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm } from '../hosts/swarm.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-swdump';
 const SERVICE = `${STACK}_db`;
@@ -29,10 +30,13 @@ it.each(['data', '/srv/db'])(
     await ensureImage(POSTGRES_15_IMAGE);
     const swarm = await startSwarm(['node1', 'node2'], { images: [POSTGRES_15_IMAGE.tag] });
     onTestFinished(() => swarm.stop());
-    const fleet = new RemoteFleet({
-      cluster: swarm.hosts.node1.getSettings('tls'),
-      worker: swarm.hosts.node2.getSettings('tls'),
-    });
+    const fleet = new RemoteFleet(
+      {
+        cluster: swarm.hosts.node1.getSettings('tls'),
+        worker: swarm.hosts.node2.getSettings('tls'),
+      },
+      { settings: PROTECTED },
+    );
     onTestFinished(() => fleet.dispose());
     const { node1: manager, node2: worker } = swarm.hosts;
     fleet.configure({ archives: { hostRoots: ['/srv'] } });
@@ -46,7 +50,7 @@ it.each(['data', '/srv/db'])(
     const id = `${STACK}@cluster`;
     fleet.push({
       [`${STACK}/stack.yaml`]:
-        'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: cluster\ndatabases: { db: postgres }\nbackup: { hostPaths: [/srv] }\n',
+        'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: cluster\nbackup: { hostPaths: [/srv] }\n',
       [`${STACK}/compose.yaml`]: formatCompose(data),
     });
     await fleet.initTrust();

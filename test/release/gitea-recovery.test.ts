@@ -11,6 +11,7 @@ import { docker, Fleet } from '../e2e/fleet.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
 import { GuideShell, readGuide } from '../integration/guides/lost-host.ts';
+import { PROTECTED } from '../protect.ts';
 import { findServerProgram, freePort, MINIO_KEYS, type RunningServer, startMinio } from '../servers.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
 
@@ -109,6 +110,9 @@ vars:
     [`${MAILER}/stack.yaml`]: `${header}vars: { KEY: "ref+vault://smtp" }\n`,
   };
   for (const [path, text] of Object.entries(files)) people.commitFile(path, text);
+  PROTECTED.write(people.fleet);
+  people.git('add', '--all');
+  people.git('commit', '-q', '-m', 'Protect the stacks');
   people.signAs('anna');
   const admins = ['anna', 'bert'].flatMap((name) => ['--admin', `${name}=${people.file(`${name}.pub`)}`]);
   const anchor = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);

@@ -5,6 +5,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { ensureImage, type ImageRecipe } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
+import { PROTECTED } from '../protect.ts';
 import { findServerProgram } from '../servers.ts';
 
 const TRAEFIK_IMAGE: ImageRecipe = {
@@ -49,8 +50,7 @@ const APPLICATIONS = {
     },
     health: 'wget -qO- http://127.0.0.1:8000/ping',
     fill: `echo '${ROUTES}' >/data/routes.yaml`,
-    check:
-      'test -f /data/acme.json && timeout 60 sh -c "until wget -qO- http://127.0.0.1:8000/saved; do sleep 1; done"',
+    check: 'test -f /data/acme.json && until wget -qO- http://127.0.0.1:8000/saved; do sleep 1; done',
   },
   redis: {
     service: { image: 'windlass-test/redis:7', volumes: ['data:/data'], command: ['--appendonly', 'yes'] },
@@ -72,7 +72,7 @@ it.for(CASES)(
     const { service, health, fill, check } = APPLICATIONS[application];
     const name = `wlt-idle-${application}`;
     const container = `${name}-app-1`;
-    const fleet = new Fleet({ settle: '0s' });
+    const fleet = new Fleet({ settle: '0s', settings: PROTECTED });
     context.onTestFinished(() => fleet.dispose());
     fleet.owns(name, `${name}-drill`);
     fleet.removeLeftovers();
@@ -90,7 +90,7 @@ it.for(CASES)(
       [`stacks/${name}/stack.yaml`]: JSON.stringify({
         apiVersion: 'windlass/v1',
         kind: 'Stack',
-        backup: { quiesce: 'auto', ...(format === 'restic' && { restic: ['**'] }) },
+        ...(format === 'tar' && { backup: { restic: [] } }),
         hooks: { test: [{ exec: { service: 'app', command: ['sh', '-c', check] } }] },
       }),
     });

@@ -7,6 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker } from '../e2e/fleet.ts';
 import { GuideShell, readGuide } from '../integration/guides/lost-host.ts';
+import { PROTECTED } from '../protect.ts';
 import { Shop } from '../shop/shop.ts';
 
 const ORDERS = 5;
@@ -37,8 +38,15 @@ it('comes back to its last state in four commands and one request', { timeout: 1
   const shell = new GuideShell(people.folder, env, { [`${shop.name}-`]: '' });
   const onHost = (command: string): Promise<string> => shell.succeed(command, settingsDir);
   const inClone = (command: string): Promise<string> => shell.succeed(command, people.fleet);
+  const commit = (files: Readonly<Record<string, string>>): void => {
+    for (const [path, text] of Object.entries(files)) people.commitFile(path, text);
+    PROTECTED.write(people.fleet);
+    people.git('add', '--all');
+    people.git('commit', '-q', '-m', 'Protect the stacks');
+  };
+  // The gate would back the stack up after its move, for the update that rotates the secret.
   const declareBlog = (name: string): string =>
-    `apiVersion: windlass/v1\nkind: Stack\nname: ${name}\nvars: { KEY: "ref+vault://PAYMENT_KEY" }\n`;
+    `apiVersion: windlass/v1\nkind: Stack\nname: ${name}\nsafeUpdates: false\nvars: { KEY: "ref+vault://PAYMENT_KEY" }\n`;
   const readEdge = (): string =>
     docker('network', 'inspect', '--format', '{{json .IPAM.Config}} {{json .Labels}}', `${shop.name}-edge`);
   docker('network', 'rm', `${shop.name}-edge`);
@@ -55,13 +63,12 @@ it('comes back to its last state in four commands and one request', { timeout: 1
   );
   const edge = readEdge();
 
-  const files = {
-    ...shop.render({ settings: { databases: { db: 'postgres' } } }),
+  commit({
+    ...shop.render(),
     [`${wiki}/compose.yaml`]: COMPOSE,
     [`${blog}/compose.yaml`]: COMPOSE,
     [`${blog}/stack.yaml`]: declareBlog(blog),
-  };
-  for (const [path, text] of Object.entries(files)) people.commitFile(path, text);
+  });
   people.signAs('anna');
   const anchor = await people.windlass(['trust', 'init', '--admin', `anna=${people.file('anna.pub')}`]);
   expect(anchor.code, anchor.err).toBe(0);
@@ -94,7 +101,7 @@ ${anchor.out}
   await inClone(`windlass request move ${blog} --target ${news} --push --yes`);
   await onHost('windlass run --once');
   people.git('pull', '-q', '--ff-only', 'origin', 'main');
-  people.commitFile(`${blog}/stack.yaml`, declareBlog(news));
+  commit({ [`${blog}/stack.yaml`]: declareBlog(news) });
   people.git('push', '-q', 'origin', 'main');
   await onHost(`printf current-value | windlass vault set PAYMENT_KEY --scope stack/${news}`);
   await onHost(`windlass resume ${news} && windlass run --once`);

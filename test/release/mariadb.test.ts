@@ -7,6 +7,7 @@ import { executeRequestOperation, planRequestOperation } from '../../src/operati
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-mariadb';
 const CONTAINER = `${STACK}-mariadb-1`;
@@ -65,8 +66,8 @@ describe('the mariadb app', () => {
   let contents: string;
 
   beforeAll(async () => {
-    fleet = new Fleet();
-    fleet.owns(STACK, `${STACK}-boot1`);
+    fleet = new Fleet({ settings: PROTECTED });
+    fleet.owns(STACK, `${STACK}-boot1`, `${STACK}-drill`, `${STACK}-drill-boot1`);
     fleet.removeLeftovers();
     await ensureImage(MARIADB_IMAGE);
     fleet.push({

@@ -8,6 +8,7 @@ import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { GuideShell, readGuide } from '../integration/guides/lost-host.ts';
 import { warmStart } from '../program.ts';
+import { PROTECTED } from '../protect.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const NODES = ['attic', 'cellar'] as const;
@@ -64,12 +65,13 @@ beforeAll(async () => {
     return [node, { ...settings, sshKeyFile: join(disk, node) }];
   });
   fleet = new RemoteFleet(Object.fromEntries(nodes), {
+    settings: PROTECTED,
     overlay: join(disk, 'checkout'),
     reconcile: { settle: '500ms' },
     archives: { replicas: [{ name: 'offsite', kind: 'dir', directory: join(home, 'offsite') }] },
   });
   settingsDir = dirname(fleet.state);
-}, 240_000);
+});
 
 afterAll(async () => {
   await fleet?.dispose();
@@ -94,7 +96,7 @@ it('restarts no container and runs no hook', { timeout: 600_000 }, async () => {
     const known = listBackups();
     // Without the settings, this command leaves the backup to the controller.
     await shell.succeed(`echo value | windlass vault set ${key} --scope fleet --state ${fleet.state}`, home);
-    await until(listBackups, (names) => names.some((name) => !known.includes(name)), 180_000);
+    await until(listBackups, (names) => names.some((name) => !known.includes(name)));
   }
   const beside = await shell.run(`windlass bootstrap ~/kit.age --state ${home}/second`, home);
   expect(beside).toMatchObject({ code: 6, output: expect.stringContaining('CONTROLLER_ALIVE') });

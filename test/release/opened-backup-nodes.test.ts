@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openInBackground, readPage, runPrinted } from '../e2e/opened-backup.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+import { PROTECTED } from '../protect.ts';
 
 const [WEB, POSTGRES] = ['windlass-test/busybox:1', 'windlass-test/postgres:15'];
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
@@ -35,7 +36,10 @@ async function listLeftovers(): Promise<readonly string[]> {
 beforeAll(async () => {
   swarm = await startSwarm(['node1', 'node2'], { images: [WEB, POSTGRES] });
   const { node1, node2 } = swarm.hosts;
-  fleet = new RemoteFleet({ cluster: node1.getSettings('tls'), attic: node2.getSettings('ssh') });
+  fleet = new RemoteFleet(
+    { cluster: node1.getSettings('tls'), attic: node2.getSettings('ssh') },
+    { settings: PROTECTED },
+  );
   fleet.push({
     'blog/stack.yaml': `${HEAD}node: attic\n`,
     'blog/compose.yaml': `services:\n  web: { ${SERVER}, ports: ["127.0.0.1:8080:80"] }\nvolumes: { pages: {} }\n`,

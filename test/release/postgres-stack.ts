@@ -5,13 +5,15 @@ import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 
 const { signal } = new AbortController();
 
-export function openStack(service = 'db') {
-  const fleet = new Fleet({ settle: '300ms' });
-  onTestFinished(() => fleet.dispose(), 180_000);
+export function openStack({ service = 'db', settings = PROTECTED } = {}) {
+  const fleet = new Fleet({ settle: '300ms', settings });
+  onTestFinished(() => fleet.dispose());
   const name = `wlt-up${randomBytes(3).toString('hex')}`;
+  fleet.owns(`${name}-drill`, `${name}-drill-boot1`);
   const container = `${name}-${service}-1`;
   const query = (sql: string) => docker('exec', container, 'psql', '-U', 'app', '-qAtc', sql);
   const apply = async (...flags: string[]) => {
@@ -39,7 +41,7 @@ export function openStack(service = 'db') {
     query,
     apply,
     execute,
-    declare({ environment = {}, others = {}, ...db }, settings = {}, files: Record<string, string> = {}) {
+    declare({ environment = {}, others = {}, ...db }, fields = {}, files: Record<string, string> = {}) {
       const healthcheck = { test: 'pg_isready -h localhost', interval: '1h', start_period: '9m', start_interval: '1s' };
       const services = {
         ...others,
@@ -51,12 +53,7 @@ export function openStack(service = 'db') {
       };
       const all = {
         'compose.yaml': JSON.stringify({ services, volumes: { data: {}, other: {} } }),
-        'stack.yaml': JSON.stringify({
-          apiVersion: 'windlass/v1',
-          kind: 'Stack',
-          databases: { db: 'postgres' },
-          ...settings,
-        }),
+        'stack.yaml': JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Stack', ...fields }),
         ...files,
       };
       fleet.push(Object.fromEntries(Object.entries(all).map(([path, text]) => [`stacks/${name}/${path}`, text])));

@@ -112,7 +112,7 @@ async function restoreStack(stack: string): Promise<void> {
 }
 
 it('plans each of 15 image updates, and fails only the pull request with a misspelled key', async () => {
-  onTestFinished(() => fleet.dispose(), 120_000);
+  onTestFinished(() => fleet.dispose());
   const gitea = await startGitea();
   onTestFinished(() => gitea.stop());
   const owner = await gitea.createUser('owner');

@@ -5,13 +5,14 @@ import { expect, it, onTestFinished } from 'vitest';
 import { stringify } from 'yaml';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
+import { PROTECTED } from '../protect.ts';
 
 const [APP, DB] = ['wlt-lab-app', 'wlt-lab-db'];
 const BASE = { image: 'windlass-test/busybox:1', stop_grace_period: '0s', restart: 'unless-stopped' };
 const run = (script) => ({ ...BASE, command: ['sh', '-exc', `${script}; exec sleep 3600`] });
 
 it('imitates the host, leaves out the VPN, copies the database, and touches none of them', async () => {
-  const fleet = new Fleet();
+  const fleet = new Fleet({ settings: PROTECTED });
   onTestFinished(() => fleet.dispose());
   fleet.owns(`${APP}-drill`, `${DB}-drill`, APP, DB);
   const [host, config] = [join(fleet.dir, 'host'), join(fleet.dir, 'controller.yaml')];
@@ -35,7 +36,7 @@ it('imitates the host, leaves out the VPN, copies the database, and touches none
         ...run('ip link set lo mtu 1400; touch /up'),
         cap_add: ['NET_ADMIN'],
         networks: ['backend'],
-        healthcheck: { test: 'test -e /up', interval: '1s', retries: 30 },
+        healthcheck: { test: 'test -e /up', interval: '1s', start_period: '5m' },
       },
       app: {
         ...run(`${needs}; wget -qO- http://${DB}-store-1/rows; ${last}`),

@@ -1,17 +1,19 @@
 // Harmful updates of a real PostgreSQL with 100,000 rows, proposed on a real Gitea and stopped by their rehearsals.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
+import { parseDocument } from 'yaml';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
 import { startGitea } from '../gitea.ts';
 import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
 import { PROGRAM } from '../program.ts';
+import { PROTECTED, type Settings } from '../protect.ts';
 
 const STACK = 'wlt-upgrade';
 const DB = `${STACK}-db-1`;
@@ -21,6 +23,18 @@ const ADD_INDEX = 'create unique index on users (email)';
 const DEDUPLICATE = 'delete from users where id not in (select min(id) from users group by email)';
 const HEAD = 'apiVersion: windlass/v1\n';
 const WAIT_MS = 600_000;
+
+/** The major upgrade of a declared database would wait for a request, and never reach its rehearsal. */
+const WITHOUT_DATABASES: Settings = {
+  ...PROTECTED,
+  write(clone) {
+    PROTECTED.write(clone);
+    const file = join(clone, 'stacks', STACK, 'stack.yaml');
+    const document = parseDocument(readFileSync(file, 'utf8'));
+    document.delete('databases');
+    writeFileSync(file, String(document));
+  },
+};
 
 const declare = ({ postgres = 15, app = 1, migration = 'select 1' } = {}) => ({
   [`stacks/${STACK}/compose.yaml`]: `services:
@@ -44,8 +58,8 @@ const identifyDatabase = () => [inspect(DB).Id, inspect(DB).State.StartedAt];
 
 it('stops a major upgrade and a migration that fails on real rows, and deploys the corrected one', async () => {
   await ensurePostgresImages();
-  const fleet = new Fleet();
-  onTestFinished(() => fleet.dispose(), 120_000);
+  const fleet = new Fleet({ settings: WITHOUT_DATABASES });
+  onTestFinished(() => fleet.dispose());
   const gitea = await startGitea();
   onTestFinished(() => gitea.stop());
   const owner = await gitea.createUser('owner');

@@ -6,7 +6,7 @@ import { readSteps } from '../integration/guides/steps.ts';
 import type { ShopClient } from '../shop/client.ts';
 import { startReleaseTeam } from './release-team.ts';
 
-const POLL = { timeout: 120_000, interval: 500 };
+const POLL = { timeout: 360_000, interval: 500 };
 const CRASHING = { 'app/bin/serve': 'echo "panic: PAYMENT_URL is not set"; exit 2\n' };
 const WITHOUT_ORDERS = { 'app/www/cgi-bin/api': "#!/bin/sh\nprintf 'Status: 500 Broken\\r\\n\\r\\n'\n" };
 

@@ -106,7 +106,7 @@ git commit -qm Start --allow-empty
 git push -qu origin main
 (cd .. && exec windlass run > controller.log 2>&1) &
 export WINDLASS_SERVER=http://127.0.0.1:8470 WINDLASS_API_TOKEN=$(cat ../ci.token)`);
-  await until(async () => (await fetch(`http://${listen}/readyz`).catch(() => null))?.ok, Boolean, 60_000);
+  await until(async () => (await fetch(`http://${listen}/readyz`).catch(() => null))?.ok, Boolean);
 
   return {
     terminal,

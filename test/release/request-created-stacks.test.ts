@@ -11,6 +11,7 @@ import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
+import { PLAIN, PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-byreq';
 const TARGET = 'wlt-byreq2';
@@ -56,29 +57,45 @@ describe('a stack created by a request', () => {
     return `${status} ${reason}: ${command}, ${holds.length} holds`;
   };
 
+  const succeed = async (...args: string[]): Promise<string> => {
+    const { code, out, err } = await fleet.query(...args);
+    expect(code, out + err).toBe(0);
+    return out.trim();
+  };
+  /** Clones a new backup of the stack, and returns that archive. */
+  const cloneAs = async (target: string): Promise<string> => {
+    const archive = await succeed('backup', STACK);
+    await withContext(async (ctx) => {
+      const result = await planClone(ctx, { kind: 'Clone', stack: STACK, target, archive }, signal);
+      if (result.kind === 'wait') throw new Error(result.why);
+      await runClone(ctx, result.plan, {
+        signal,
+        id: `q-${target}`,
+        backup: unexpectedCall,
+        backUpSource: unexpectedCall,
+      });
+    });
+    expect(docker('exec', `${target}-web-1`, 'cat', '/data/rows')).toBe('row');
+    return archive;
+  };
+
   beforeAll(async () => {
-    fleet = new Fleet();
-    fleet.owns(STACK, TARGET, PRUNED);
+    let settings = PLAIN;
+    fleet = new Fleet({ settings: { ...PROTECTED, write: (clone) => settings.write(clone) } });
+    fleet.owns(STACK, TARGET, PRUNED, `${STACK}-drill`, `${TARGET}-drill`);
     fleet.removeLeftovers();
     fleet.push({ [`stacks/${STACK}/compose.yaml`]: COMPOSE });
-    const applied = await fleet.windlass('apply', '--yes');
-    expect(applied.code, applied.err).toBe(0);
-    // The file is large enough for the test to kill a backup while it runs.
-    docker('exec', `${STACK}-web-1`, 'sh', '-c', 'dd if=/dev/urandom of=/data/big bs=1M count=256 2>/dev/null');
-    const backedUp = await fleet.windlass('backup', STACK);
-    expect(backedUp.code, backedUp.err).toBe(0);
-    const archive = backedUp.out.trim();
+    await succeed('apply', '--yes');
+    docker('exec', `${STACK}-web-1`, 'sh', '-c', 'echo row > /data/rows');
+    await cloneAs(PRUNED);
+
+    settings = PROTECTED;
+    // A test kills a backup that has stopped the service.
+    const stackFile = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop } }\n';
+    fleet.push({ [`stacks/${STACK}/stack.yaml`]: stackFile });
+    await succeed('apply', '--yes');
+    const archive = await cloneAs(TARGET);
     await withContext(async (ctx) => {
-      for (const target of [TARGET, PRUNED]) {
-        const result = await planClone(ctx, { kind: 'Clone', stack: STACK, target, archive }, signal);
-        if (result.kind === 'wait') throw new Error(result.why);
-        await runClone(ctx, result.plan, {
-          signal,
-          id: `q-${target}`,
-          backup: unexpectedCall,
-          backUpSource: unexpectedCall,
-        });
-      }
       const result = await planRestore(ctx, { stack: STACK, archive, safety: 'none' }, signal);
       if (result.kind === 'wait') throw new Error(result.why);
       await restore(ctx, result.plan, { signal, id: 'r1', backup: unexpectedCall });
@@ -88,25 +105,26 @@ describe('a stack created by a request', () => {
 
   it('is restarted after a manual stop and after a killed backup', async () => {
     const controller = fleet.start('--interval', '1h');
-    await until(ready, (now) => now === 'True True', 30_000);
+    await until(ready, (now) => now === 'True True');
     docker('stop', `${TARGET}-web-1`);
     await until(
       async () => stateOf(),
       (now) => now === 'running',
-      120_000,
     );
-    await until(ready, (now) => now === 'True True', 30_000);
+    await until(ready, (now) => now === 'True True');
 
+    // The file is large enough for the test to kill a backup while it runs.
+    docker('exec', `${TARGET}-web-1`, 'sh', '-c', 'dd if=/dev/urandom of=/data/big bs=1M count=256 2>/dev/null');
     await fleet.killed(['backup', TARGET], () => stateOf() === 'exited');
     await until(
       async () => stateOf(),
       (now) => now === 'running',
-      120_000,
     );
-    await until(runs, (all) => all.find((run) => run.operation === 'backup')?.outcome === 'interrupted', 30_000);
-    await until(ready, (now) => now === 'True True', 30_000);
+    await until(runs, (all) => all.find((run) => run.operation === 'backup')?.outcome === 'interrupted');
+    await until(ready, (now) => now === 'True True');
     await controller.kill('SIGTERM');
     expect((await fleet.windlass('diff', TARGET)).code).toBe(0);
+    docker('exec', `${TARGET}-web-1`, 'rm', '/data/big');
   });
 
   it.each([
@@ -121,7 +139,6 @@ describe('a stack created by a request', () => {
       until(
         () => summarize(stack),
         (now) => wanted.test(now),
-        120_000,
       );
     await becomes(/^False Held: sleep 1d, 1 holds$/);
     declare('2d');

@@ -23,7 +23,6 @@ import type { RepositoryPutResult } from '../../src/ports/blob-repository.ts';
 import { catchFaultText, readAll } from '../adapters/archive/store-fixture.ts';
 import { fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
 
-const TIMEOUT_MS = 90_000;
 const signal = new AbortController().signal;
 const none = async (): Promise<ReadonlySet<string>> => new Set();
 
@@ -102,7 +101,7 @@ async function startOtherBackup() {
   return { pid: child.pid, end };
 }
 
-describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
+describe('a restic repository', () => {
   it('is initialised on first use, round-trips a blob and records full IDs', async () => {
     setUp('empty');
     const bytes = randomBytes(5_000_000);
@@ -187,7 +186,7 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
+describe('invalid setups and damaged data', () => {
   it.each([
     ['is not there', null, /^RESTIC_UNFIT .*absent: program not found/],
     ['is 0.14', 'echo "restic 0.14.0 compiled with go1.19.8 on linux/amd64"', /^RESTIC_UNFIT restic 0\.14 is too old/],
@@ -300,7 +299,7 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
+describe('an interrupted backup', () => {
   it('leaves no snapshot when its source fails, and rethrows that error', async () => {
     setUp();
     const sourceError = new Fault('PAYLOAD_CHANGED', 'it changed');
@@ -433,8 +432,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
     await new Promise((done) => child.once('exit', done));
     const after = await put(open(), Buffer.from('after'));
     // The orphaned restic sees the end of its input and may still store a snapshot, which no manifest references.
-    for (let tries = 0; world.restic('list', 'locks', '--no-lock').trim() !== '' && tries < 50; tries++)
-      await sleep(200);
+    while (world.restic('list', 'locks', '--no-lock').trim() !== '') await sleep(200);
     expect(listCleanupRecords().length).toBe(3);
     await open().collect(async () => new Set([before.restic.snapshot, after.restic.snapshot]));
     expect(listSnapshotIds().sort()).toEqual([before.restic.snapshot, after.restic.snapshot].sort());
@@ -443,7 +441,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('checking a restic repository', { timeout: TIMEOUT_MS }, () => {
+describe('checking a restic repository', () => {
   it('reports whether it is usable without creating it', async () => {
     setUp('empty');
     expect(await open().readId(signal)).toBeNull();
@@ -457,7 +455,7 @@ describe('checking a restic repository', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
+describe('garbage collection', () => {
   it('removes and prunes released snapshots, unless a manifest still references them', async () => {
     setUp();
     const repository = open();

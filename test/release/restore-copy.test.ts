@@ -13,6 +13,7 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { buildHelperImage } from '../integration/switch-helper-image.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-rcopy';
 const IMAGE = `${STACK}-helper:1`;
@@ -46,7 +47,7 @@ async function runRestore(id: string, failures = 0): Promise<void> {
 
 beforeAll(async () => {
   buildHelperImage(IMAGE);
-  fleet = new Fleet();
+  fleet = new Fleet({ settings: PROTECTED });
   device = mkdtempSync(join(fleet.dir, 'share-'));
   fleet.push({
     [`stacks/${STACK}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { exclude: { "*": [media/*] } }\n',

@@ -142,7 +142,7 @@ beforeAll(() => Promise.all([ensureImage(POSTGRES_15_IMAGE), ensureImage(PYTHON_
 it.each([ALEMBIC, DJANGO])('rolls a release back that has migrated with $name', { timeout: 900_000 }, async (tool) => {
   const stack = `wlt-rollback-${tool.name}`;
   const fleet = new Fleet();
-  onTestFinished(() => fleet.dispose(), 120_000);
+  onTestFinished(() => fleet.dispose());
   const push = (release: number, { crashes = false, onFailure = '' } = {}): string => {
     const files = {
       ...tool.files,

@@ -12,6 +12,7 @@ import type { Host } from '../hosts/host.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
 import { buildHelperImage } from '../integration/switch-helper-image.ts';
+import { PROTECTED } from '../protect.ts';
 import { declareMounts, listKinds, MountTable, SECRET } from './storage-table/mounts.ts';
 
 const NAME = `wlt-table${process.pid}`;
@@ -43,6 +44,9 @@ const createSubpaths = (stack: string): string[] =>
 
 const declareStack = (settings: object): string =>
   JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Stack', adopt: true, ...settings });
+
+/** The rows on deploys ask what the deploy itself does to the mounts, so no rehearsal or backup comes before it. */
+const UNGATED = { safeUpdates: false };
 
 const selectLines = (report: string, text: string): string =>
   report
@@ -128,7 +132,7 @@ describe('on Compose', () => {
 
   beforeAll(async () => {
     const archives = { directory: join(root, 'archives'), hostRoots: [data], helperImage: HELPER };
-    fleet = new RemoteFleet({ far: far.getSettings('unix') }, { overlay, archives });
+    fleet = new RemoteFleet({ far: far.getSettings('unix') }, { overlay, archives, settings: PROTECTED });
     await fleet.initTrust();
   });
   afterAll(async () => {
@@ -143,7 +147,7 @@ describe('on Compose', () => {
     for (const [path, text] of Object.entries(FILES)) writeFileSync(join(overlay, path), text);
     execFileSync('docker', ['compose', 'up', '--detach'], { cwd: join(overlay, NAME), stdio: 'pipe' });
     await table.write(inApp(), 'first');
-    fleet.push({ ...FILES, [`${NAME}/stack.yaml`]: declareStack({ backup: declare().backup }) });
+    fleet.push({ ...FILES, [`${NAME}/stack.yaml`]: declareStack({ ...UNGATED, backup: declare().backup }) });
     await table.expectRow(inApp(), 'first', await runCommand(fleet, 'apply', '--yes'));
   });
 
@@ -153,6 +157,8 @@ describe('on Compose', () => {
   });
 
   it('a backup keeps every mount, and names what it leaves out', async () => {
+    fleet.push({ [`${NAME}/stack.yaml`]: declareStack({ backup: declare().backup }) });
+    await runCommand(fleet, 'apply', '--yes');
     const result = await backUp(fleet, NAME);
     archive = result.archive;
     await table.expectRow(inApp(), 'first', result.report);
@@ -222,7 +228,11 @@ describe('on Compose', () => {
     await table.write(app, 'fourth');
     for (const name of ['external', 'unlisted-external']) await far.docker('volume', 'create', `${NAME}-${name}2`);
     await far.exec('mkdir', '-p', join(data, 'device2'), join(data, 'nfs2'));
-    fleet.push({ [`${NAME}/compose.yaml`]: declare('2').compose, [`${NAME}/file2`]: '' });
+    fleet.push({
+      [`${NAME}/compose.yaml`]: declare('2').compose,
+      [`${NAME}/file2`]: '',
+      [`${NAME}/stack.yaml`]: declareStack({ ...UNGATED, node: 'far', backup: declare().backup }),
+    });
     await runCommand(fleet, 'apply', '--yes');
     await table.expectRow(app, 'fourth', await runCommand(fleet, 'get', `${NAME}@far`), 'all');
   });
@@ -233,6 +243,7 @@ describe('on Swarm', () => {
   const [stack, service, data] = [`${name}@far`, `${name}_app`, join(root, 'swarm')];
   const kinds = listKinds('swarm', name, data);
   const table = new MountTable(kinds);
+  const settings = { runtime: 'swarm', node: 'far', backup: declareMounts(kinds).backup };
   const deploy = {
     endpoint_mode: 'dnsrr',
     update_config: { monitor: '100ms' },
@@ -271,7 +282,7 @@ describe('on Swarm', () => {
   }
 
   beforeAll(async () => {
-    fleet = new RemoteFleet({ far: far.getSettings('unix') });
+    fleet = new RemoteFleet({ far: far.getSettings('unix') }, { settings: PROTECTED });
     await fleet.initTrust();
   });
   afterAll(() => fleet.dispose());
@@ -280,8 +291,12 @@ describe('on Swarm', () => {
     await prepareHost();
     await swarm.deployStack(name, { 'compose.yaml': declare() }, 'compose.yaml');
     await table.write(await inTask(), 'first');
-    const settings = { runtime: 'swarm', node: 'far', backup: declareMounts(kinds).backup };
-    fleet.push({ [`${name}/compose.yaml`]: declare(), [`${name}/stack.yaml`]: declareStack(settings) });
+    // Only a backup that stops the task would delete its anonymous volumes.
+    const backup = { ...settings.backup, quiesce: { app: 'stop' } };
+    fleet.push({
+      [`${name}/compose.yaml`]: declare(),
+      [`${name}/stack.yaml`]: declareStack({ ...settings, ...UNGATED, backup }),
+    });
     const report = await runCommand(fleet, 'apply', '--yes');
     await table.expectRow(await inTask(), 'first', report);
   });
@@ -290,6 +305,8 @@ describe('on Swarm', () => {
     const refused = await tryCommand(fleet, 'backup', stack);
     expect(refused.isDone).toBe(false);
     await expectRefusal(refused.report, 'first');
+    fleet.push({ [`${name}/stack.yaml`]: declareStack(settings) });
+    await runCommand(fleet, 'apply', '--yes');
     const result = await backUp(fleet, stack);
     archive = result.archive;
     await table.expectRow(await inTask(), 'first', result.report);
@@ -334,7 +351,10 @@ describe('on Swarm', () => {
   it('a deploy refuses to delete an anonymous volume, and names the other data that a commit replaces', async () => {
     await table.write(await inTask(), 'fifth');
     await prepareHost('2');
-    fleet.push({ [`${name}/compose.yaml`]: declare('2') });
+    fleet.push({
+      [`${name}/compose.yaml`]: declare('2'),
+      [`${name}/stack.yaml`]: declareStack({ ...settings, ...UNGATED }),
+    });
     await expectRefusal((await tryCommand(fleet, 'apply', '--yes')).report, 'fifth');
     await runCommand(fleet, 'apply', '--yes');
     await table.expectRow(await inTask(), 'fifth', await runCommand(fleet, 'get', stack), 'all');

@@ -33,7 +33,7 @@ const waitForFile = (path, text) =>
 
 it('previews, builds, heals, rolls back and restores a pinned app', async () => {
   const fleet = new Fleet();
-  onTestFinished(() => fleet.dispose(), 120_000);
+  onTestFinished(() => fleet.dispose());
   const gitea = await startGitea();
   onTestFinished(() => gitea.stop());
   const [ops, dev] = [await gitea.createUser('ops'), await gitea.createUser('dev')];

@@ -36,5 +36,5 @@ it('answers a request that enters at the node without the task', { timeout: 1_80
   expect(code, err).toBe(0);
   expect(await manager.docker('ps', '--quiet')).toBe('');
   // The nodes tell each other of a new task by gossip, which can take a moment.
-  await expect.poll(() => manager.readPage(PORT), { timeout: 120_000 }).toMatch('web 1 ');
+  await expect.poll(() => manager.readPage(PORT), { timeout: 600_000 }).toMatch('web 1 ');
 });

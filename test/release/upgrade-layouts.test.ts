@@ -1,6 +1,7 @@
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { docker, inspect } from '../e2e/fleet.ts';
 import { ensurePostgres14Image, ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { PLAIN } from '../protect.ts';
 import { openStack } from './postgres-stack.ts';
 
 const [OLD, NEW] = [`${POSTGRES}:15`, `${POSTGRES}:18`];
@@ -60,7 +61,8 @@ it('returns to the old files after each failure before the switch, and after non
     'fail.job.yaml':
       'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: psql -U app -c "insert into orders select 0 except table orders"; exit 1\n',
   };
-  stack.declare(next, { onFailure: 'rollback', hooks: { pre_update: [{ job: 'fail' }] } }, job);
+  // The gate would find the failing hook before the switch.
+  stack.declare(next, { safeUpdates: false, onFailure: 'rollback', hooks: { pre_update: [{ job: 'fail' }] } }, job);
   const request = await stack.expectHold();
 
   const { StartedAt } = inspect(stack.container).State;
@@ -139,7 +141,7 @@ it('moves from an anonymous volume to a named one, under a built image without P
 });
 
 it('upgrades the bundled app, and goes back with the archive that the hold of a revert names', async () => {
-  const stack = openStack('postgres');
+  const stack = openStack({ service: 'postgres' });
   stack.fleet.owns(`${stack.name}-boot1`);
   const declare = (image: string) =>
     stack.fleet.push({
@@ -169,9 +171,10 @@ it('restarts its dependents, and takes a restorable backup before the deploy has
   await stack.install();
   const { StartedAt } = inspect(`${stack.name}-web-1`).State;
   const job = { 'fail.job.yaml': 'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: exit 1\n' };
+  // The gate would find the failing hook before the switch.
   stack.declare(
     { image: NEW, volumes: [`data:${HOME}`], others: { web } },
-    { hooks: { pre_update: [{ job: 'fail' }] } },
+    { safeUpdates: false, hooks: { pre_update: [{ job: 'fail' }] } },
     job,
   );
   await expect(stack.execute(await stack.expectHold())).rejects.toMatchObject({ code: 'UPGRADE_FAILED' });
@@ -183,10 +186,11 @@ it('restarts its dependents, and takes a restorable backup before the deploy has
   await stack.expectVersion(18);
 });
 
-it('keeps the rights of an application account from 14 to 18', async () => {
-  const stack = openStack();
+it('keeps the rights of an application account from 14 to 18, on plain settings', async () => {
+  const stack = openStack({ settings: PLAIN });
+  const databases = { db: 'postgres' };
   const hardened = { tmpfs: ['/run/postgresql'], environment: { POSTGRES_INITDB_ARGS: '--auth=scram-sha-256' } };
-  stack.declare({ ...hardened, image: `${POSTGRES}:14`, volumes: [`data:${HOME}/data`] });
+  stack.declare({ ...hardened, image: `${POSTGRES}:14`, volumes: [`data:${HOME}/data`] }, { databases });
   expect(await stack.apply()).toMatchObject({ code: 0 });
   const run = (user: string, password: string, database: string, ...statements: string[]) =>
     docker(
@@ -203,7 +207,7 @@ it('keeps the rights of an application account from 14 to 18', async () => {
   const listVolumes = () =>
     docker('inspect', '-f', '{{range .Mounts}}{{.Name}} {{end}}', `${stack.name}-db-upgrade-old`);
 
-  stack.declare({ ...hardened, image: NEW, volumes: [`data:${HOME}`] });
+  stack.declare({ ...hardened, image: NEW, volumes: [`data:${HOME}`] }, { databases });
   let sockets: string | undefined;
   const outcome = await stack.execute(await stack.expectHold(), (line) => {
     if (line.startsWith('rows')) sockets ??= /[0-9a-f]{64}/.exec(listVolumes())?.[0];

@@ -1,6 +1,11 @@
 // Rootless Docker and userns-remap, side by side on a host that boots systemd.
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
+import { PROTECTED } from '../protect.ts';
 import { ensureShopImage, SHOP_IMAGE } from '../shop/image.ts';
 import { runLifeCycle } from '../shop/life-cycle.ts';
 
@@ -9,32 +14,50 @@ const BUSYBOX = 'windlass-test/busybox:1';
 const IDLE = `image: "${BUSYBOX}", network_mode: none, stop_grace_period: 0s`;
 const OWNERS = '0:0 0:0 999:999 999:999 70:71';
 /** Each service fails unless it may change the file that git gave it. */
-const FLEET = `git init -q -b main small; cd small; mkdir -p notes/{admin,user}
-echo one | tee notes/{admin,user}/file
-cat >notes/compose.yaml <<EOF
-services:
+const FILES = {
+  'notes/admin/file': 'one\n',
+  'notes/user/file': 'one\n',
+  'notes/compose.yaml': `services:
   admin: { ${IDLE}, user: "0", command: [sh, -ec, "touch /admin/file; exec sleep 1d"], volumes: ["./admin:/admin", "./user:/user:ro", "data:/data"] }
   user: { ${IDLE}, user: "999:999", command: [sh, -ec, "chmod 700 /user; touch /user/file; exec sleep 1d"], volumes: ["./user:/user"] }
 volumes: { data: {} }
-EOF
-echo '{ apiVersion: windlass/v1, kind: Stack, hooks: { test: [{ job: owners }] } }' >notes/stack.yaml
-cat >notes/owners.job.yaml <<'EOF'
-apiVersion: windlass/v1
+`,
+  'notes/owners.job.yaml': `apiVersion: windlass/v1
 kind: Job
 context: exec
 service: admin
 command: [sh, -ec, 'stat -c %u:%g /admin /admin/file /user /user/file /data/row | xargs | tee /dev/stderr | grep -x "${OWNERS}"']
-EOF
-git add -A; git -c user.name=test -c user.email=test@example.invalid commit -qm notes`;
+`,
+};
 
 let host: SystemdHost;
 
 const runInFleet = (user: string, script: string): Promise<string> =>
   host.run(`export WINDLASS_STATE=~/small-state WINDLASS_SOURCE=~/small; cd small\n${script}`, { user });
 
+/** Commits the stack to the user's repository, with the settings of `protect`, and deploys it. */
+async function deployNotes(user: string, fields = {}): Promise<void> {
+  const stack = { apiVersion: 'windlass/v1', kind: 'Stack', hooks: { test: [{ job: 'owners' }] }, ...fields };
+  const folder = mkdtempSync(join(tmpdir(), 'wlt-notes-'));
+  for (const [path, text] of Object.entries({ ...FILES, 'notes/stack.yaml': JSON.stringify(stack) })) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text);
+  }
+  PROTECTED.write(folder);
+  const packed = execFileSync('tar', ['-cz', '-C', folder, '.']).toString('base64');
+  rmSync(folder, { recursive: true });
+  await runInFleet(
+    user,
+    `base64 -d <<<${packed} | tar -xz
+    git add -A; git -c user.name=test -c user.email=test@example.invalid commit -qm notes
+    windlass apply --yes --settle 0s`,
+  );
+}
+
 beforeAll(async () => {
   await ensureShopImage();
   host = await startSystemdHost({ files: { '/etc/docker/daemon.json': '{ "userns-remap": "default" }' } });
+  copyFileSync(execFileSync('which', ['restic'], { encoding: 'utf8' }).trim(), host.locate('/usr/bin/restic'));
   await host.run(`useradd -m -G docker member; useradd -m solo; loginctl enable-linger solo
     systemctl start user@$(id -u solo)`);
   // The last step of the tool fails on Debian, after it has started the engine.
@@ -47,11 +70,11 @@ beforeAll(async () => {
   await host.loadImages([BUSYBOX]);
   await host.loadImages([BUSYBOX], { user: 'solo' });
   for (const user of ['member', 'solo']) {
-    await host.run(FLEET, { user });
+    await host.run('git init -q -b main small', { user });
+    await deployNotes(user);
     await runInFleet(
       user,
-      `windlass apply --yes --settle 0s
-      docker exec notes-admin-1 sh -c 'echo row >/data/row; chown 70:71 /data/row; chmod 600 /data/row'`,
+      `docker exec notes-admin-1 sh -c 'echo row >/data/row; chown 70:71 /data/row; chmod 600 /data/row'`,
     );
   }
 }, LIMIT_MS);
@@ -82,6 +105,7 @@ it('keeps the owners on rootless Docker, and from there to userns-remap', { time
 });
 
 it('stops no service for a backup that rootless Docker cannot read', { timeout: LIMIT_MS }, async () => {
+  await deployNotes('solo', { backup: { quiesce: { admin: 'stop' } } });
   const readStart = () => runInFleet('solo', "docker inspect --format '{{.State.StartedAt}}' notes-admin-1");
   const startedAt = await readStart();
   await host.run('umask 077; echo secret >/home/solo/small-state/stacks/notes/tree/notes/admin/closed');
