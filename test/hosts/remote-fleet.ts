@@ -87,6 +87,17 @@ export class RemoteFleet {
     });
   }
 
+  /** Runs the CLI with a module that kills it from within. Throws unless it dies of SIGKILL. */
+  async runUntilKilled(preload: string, ...args: readonly string[]): Promise<void> {
+    const argv = ['--import', preload, PROGRAM, ...args, ...SETTLE];
+    await new Promise<void>((resolve, reject) => {
+      execFile(process.execPath, argv, { cwd: this.#clone.folder, timeout: 480_000 }, (error, out, err) => {
+        if (error?.signal === 'SIGKILL') resolve();
+        else reject(new Error(`the command ended before it was killed: ${out}${err}`));
+      });
+    });
+  }
+
   /** Runs the CLI in this process, which is much cheaper than starting it. */
   runInProcess(...args: readonly string[]): Promise<CommandOutput> {
     return runInProcess([...args, '--config', this.#clone.file('windlass.yaml'), ...SETTLE]);
