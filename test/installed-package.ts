@@ -5,9 +5,11 @@ import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from
 import { tmpdir } from 'node:os';
 import { delimiter, join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { IS_FULL_SWEEP } from './sweep.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
-const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test']);
+const TARBALL = 'windlass.tgz';
+const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test', '.vitest']);
 
 /** Files that every kind of install must have, although the command starts without them. */
 export const PACKAGED_FILES = [
@@ -42,6 +44,8 @@ export interface InstalledPackage {
   readonly command: string;
   /** The package's directory in node_modules. */
   readonly directory: string;
+  /** The absolute path of the tarball that was installed. */
+  readonly tarball: string;
   readonly env: NodeJS.ProcessEnv;
   remove(): void;
 }
@@ -57,13 +61,19 @@ export function copySources(destination: string): void {
   cpSync(ROOT, destination, { recursive: true, filter: (path) => !NOT_COPIED.has(relative(ROOT, path)) });
 }
 
-/** Runs `npm pack` on a copy, because packing rewrites dist/. Returns the tarball's absolute path. */
-export async function packPackage(scratch: string): Promise<string> {
+/**
+ * Runs `npm pack` on a copy, because packing rewrites dist/. Returns the tarball's absolute path. For a release, the copy
+ * has no node_modules, like a fresh clone.
+ */
+async function packPackage(scratch: string): Promise<string> {
   const sources = join(scratch, 'sources');
   copySources(sources);
-  symlinkSync(join(ROOT, 'node_modules'), join(sources, 'node_modules'));
+  if (!IS_FULL_SWEEP) symlinkSync(join(ROOT, 'node_modules'), join(sources, 'node_modules'));
   const output = await runNpm(sources, 'pack', '--pack-destination', scratch);
-  return join(scratch, output.trim().split('\n').at(-1)!);
+  const tarball = join(scratch, TARBALL);
+  renameSync(join(scratch, output.trim().split('\n').at(-1)!), tarball);
+  rmSync(sources, { recursive: true });
+  return tarball;
 }
 
 async function installInto(prefix: string): Promise<void> {
@@ -85,6 +95,7 @@ export async function installPackage(): Promise<InstalledPackage> {
   return {
     command: join(prefix, 'bin/windlass'),
     directory: join(prefix, 'lib/node_modules/windlass'),
+    tarball: join(prefix, TARBALL),
     env: userEnvironment,
     remove() {
       if (!shared) rmSync(prefix, { recursive: true, force: true });

@@ -22,13 +22,25 @@ jobs:
   suite:
     name: ${{ matrix.script }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.script == 'test:release' && 240 || 75 }}
+    timeout-minutes: 75
     strategy:
       fail-fast: false
       matrix:
-        script: [build, test, 'test:slow', 'test:histories', 'test:integration', 'test:release']
+        script:
+          - build
+          - test
+          - test:slow
+          - test:histories
+          - test:integration
+          - test:release -- --shard 1/4
+          - test:release -- --shard 2/4
+          - test:release -- --shard 3/4
+          - test:release -- --shard 4/4
         exclude:
-          - script: ${{ inputs.release && 'none' || 'test:release' }}
+          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 1/4' }}
+          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 2/4' }}
+          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 3/4' }}
+          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 4/4' }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -45,4 +57,6 @@ jobs:
       - name: Run ${{ matrix.script }}
         env:
           SCRIPT: ${{ matrix.script }}
-        run: docker run --init --privileged --cgroupns=host --shm-size=2g --env CI windlass-ci npm run "$SCRIPT"
+        run: |
+          read -ra words <<<"$SCRIPT"
+          docker run --init --privileged --cgroupns=host --shm-size=2g --env CI windlass-ci npm run "${words[@]}"

@@ -41,7 +41,6 @@ const LONGEST: readonly string[] = [
   'integration/nodes-move',
   'integration/pull-request-restore',
   'integration/restic',
-  'integration/upgrade',
 ].map((name) => `test/${name}.test.ts`);
 
 const NEEDS_VITE: readonly RegExp[] = [

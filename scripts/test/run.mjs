@@ -1,6 +1,7 @@
 // Runs a test suite after its set-up: `npm test`, or with --slow, --integration, --histories or --release that suite.
 // Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
+// The release suite keeps its results and resumes (see release/main.ts), unless it gets an option that only Vitest knows.
 // Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
 import { chmodSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
@@ -28,6 +29,9 @@ const hasSelection = cliArgs.some(
   (arg, index) => arg.startsWith('--project') || (!arg.startsWith('-') && !withValue.test(cliArgs[index - 1] ?? '')),
 );
 
+const isResumable =
+  suite === 'release' && cliArgs.every((arg) => !arg.startsWith('-') || /^--(shard(=.*)?|fresh|save-times)$/.test(arg));
+
 if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
 
 await main(async () => {
@@ -36,7 +40,8 @@ await main(async () => {
   await ensureDependencies();
   const folder = scratchFolder('test');
   try {
-    process.env.WINDLASS_TEST_BUILDS ||= folder;
+    // A kept result must be that of the present sources, so it cannot rest on an earlier run's build.
+    if (isResumable || !process.env.WINDLASS_TEST_BUILDS) process.env.WINDLASS_TEST_BUILDS = folder;
     const builds = process.env.WINDLASS_TEST_BUILDS;
     // Tests start the CLI hundreds of times. Without the cache, every start recompiles all modules.
     process.env.NODE_COMPILE_CACHE ??= path.join(builds, 'compiled');
@@ -44,15 +49,16 @@ await main(async () => {
     const [checked] = await Promise.all([
       suite === 'main' && cliArgs.length === 0 ? run('node', ['scripts/test/check.mjs']) : 0,
       setUp(files, engine),
-      bundle(builds),
+      isResumable || bundle(builds),
     ]);
+    // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
+    process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
+    delete process.env.NODE_EXTRA_CA_CERTS;
+    if (isResumable) return await run('node', ['scripts/test/release/main.ts', ...cliArgs]);
     const results = path.resolve(process.env.WINDLASS_TEST_REPORTS || folder, `${suite}.json`);
     rmSync(results, { force: true });
     const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
     const projects = new Set(files.map(({ projectName }) => `--project=${projectName}`));
-    // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
-    process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
-    delete process.env.NODE_EXTRA_CA_CERTS;
     const tested = await run('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
     if (checked !== 0) console.log('the checks before the tests failed, see above');
     const failed = printCount(results);
@@ -65,7 +71,7 @@ await main(async () => {
 /** Returns the files that will run, each with the name of its project. */
 async function selectFiles(folder) {
   const list = path.join(folder, 'files.json');
-  const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...cliArgs]);
+  const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...(isResumable ? [] : cliArgs)]);
   if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
   const files = JSON.parse(readFileSync(list, 'utf8')).filter(
     // For a full sweep, Vitest lists only the files of the release suite.

@@ -2,51 +2,23 @@
 // a missing or outdated entry only costs some time.
 import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { IS_FULL_SWEEP } from '../../test/sweep.ts';
+import { estimateSeconds, readTimes } from './release/shards.ts';
 
-/** Approximate durations in a full run, for the files that take about 20 seconds or more. */
+/** Approximate durations in CI, for the files that take about 20 seconds or more. The release suite records its own. */
 const SECONDS: Readonly<Record<string, number>> = {
-  'release/install': 750,
-  'release/storage-table': 540,
-  'release/gitea-recovery': 371,
-  'release/run-the-controller': 370,
-  'release/jobs': 350,
-  'release/database-backups': 320,
-  'release/upgrade-layouts': 300,
-  'release/user-namespaces': 200,
-  'release/nodes-adopt': 200,
-  'release/database-swarm': 180,
-  'release/rehearse-postgres': 150,
-  'release/failures': 135,
-  'release/swarm-hooks': 117,
-  'release/drift-beyond-compose': 113,
-  'release/last-state-recovery': 110,
-  'release/request-created-stacks': 93,
-  'release/release-guides': 90,
-  'release/preview-fleet': 80,
-  'release/nodes-lost-controller': 72,
-  'release/swarm-managers': 69,
-  'release/restore-copy': 65,
-  'release/restic-repository': 61,
-  'release/restic-replica': 60,
-  'release/status-document': 57,
-  'release/mariadb': 41,
-  'integration/docker-group': 448,
   'integration/dashboard': 383,
   'integration/restore': 308,
   'integration/archive-overlay': 286,
-  'integration/nodes-data': 269,
   'integration/upgrade': 249,
-  'integration/nodes-move': 225,
-  'integration/archive-store': 193,
-  'integration/forge-gitea': 173,
+  'integration/restic-on-nodes': 200,
+  'integration/restic-recovery': 200,
   'integration/backup-mounts': 168,
   'integration/nodes': 165,
   'integration/quiesce': 164,
   'integration/swarm': 159,
   'integration/images': 157,
   'integration/payload': 150,
-  'integration/pull-request-restore': 148,
-  'integration/restic': 144,
   'integration/restore-kill': 138,
   'integration/dump-proof': 127,
   'integration/runtime-contract': 126,
@@ -54,11 +26,9 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/guides': 123,
   'integration/swarm-data': 118,
   'integration/database-recipes': 118,
-  'integration/contract-engine28': 110,
   'integration/sops-stack': 108,
   'integration/image-updates': 92,
   'integration/rehearse-isolation': 92,
-  'integration/container': 86,
   'integration/job-runner': 77,
   'integration/drill': 74,
   'integration/shared-data': 72,
@@ -90,7 +60,6 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/install': 21,
   'compat/stored-state.slow': 189,
   'e2e/round-trip': 186,
-  'e2e/keycloak': 160,
   'controller/slow-work-table.slow': 119,
   'bootstrap/new-host.slow': 116,
   'operations/trust/trust.slow': 112,
@@ -139,7 +108,6 @@ const SECONDS: Readonly<Record<string, number>> = {
   'e2e/host-access': 25,
   'operations/trust/pull-requests.slow': 25,
   'operations/backup/backup': 25,
-  'e2e/adopt': 24,
   'app/published/read-status.slow': 24,
   'controller/jobs': 23,
   'controller/notifications/problems': 23,
@@ -156,8 +124,12 @@ const SECONDS: Readonly<Record<string, number>> = {
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const seconds = (file: TestSpecification): number =>
-      SECONDS[relative(`${this.ctx.config.root}/test`, file.moduleId).replace(/\.test\.ts$/, '')] ?? 0;
+    const { root } = this.ctx.config;
+    const times = readTimes(root);
+    const seconds = ({ moduleId }: TestSpecification): number =>
+      IS_FULL_SWEEP
+        ? estimateSeconds(times, relative(root, moduleId))
+        : (SECONDS[relative(`${root}/test`, moduleId).replace(/\.test\.ts$/, '')] ?? 0);
     const order = (file: TestSpecification): number => file.project.config.sequence.groupOrder;
     // A shared process ends when the next file is not of its project, so such files must follow each other.
     const isShared = (file: TestSpecification): number => Number(!file.project.config.isolate);

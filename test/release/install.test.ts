@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { copySources, PACKAGED_FILES, runNpm, userEnvironment } from '../installed-package.ts';
+import { copySources, installPackage, PACKAGED_FILES, runNpm, userEnvironment } from '../installed-package.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-install-'));
 const clone = join(scratch, 'clone');
@@ -31,8 +31,9 @@ function expectWorkingCommand(command: string): void {
 describe('npm install', { timeout: 1_800_000 }, () => {
   let tarball: string;
   beforeAll(async () => {
-    const output = await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch);
-    tarball = join(scratch, output.trim().split('\n').at(-1)!);
+    const installed = await installPackage();
+    tarball = installed.tarball;
+    return installed.remove;
   }, 1_800_000);
 
   it('installs a tarball packed without node_modules, then upgrades globally from a git URL', async () => {

@@ -1,0 +1,78 @@
+// Works out which files can affect the result of a test file, and digests them. In doubt, a file counts.
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** What the tools write, and the times, which only order the files. */
+const GENERATED =
+  /^(?:\.git|\.vitest|\.windlass|coverage|dist|node_modules|[^/]*\.(?:log|tgz)|scripts\/test\/release\/times\.json)$/;
+
+/** The variables that the runner sets for each run. Any other with this prefix may change what a test does. */
+const OWN_VARIABLES = /^WINDLASS_(?:TEST_BUILDS|TEST_BUNDLE|TEST_REPORTS|NPM_CA_CERTS)$/;
+
+const isCode = (path: string): boolean => /^(?:test|scripts|bench)\/.*\.(?:tsx?|mjs)$/.test(path);
+const isTestCode = (path: string): boolean => path.startsWith('test/') && isCode(path);
+const isPage = (path: string): boolean => /^(?:docs\/.*|[^/]*)\.md$/.test(path);
+
+const digest = (...parts: readonly (string | Buffer)[]): string =>
+  parts.reduce((hash, part) => hash.update(part).update('\0'), createHash('sha256')).digest('hex');
+
+/**
+ * A snapshot of the working tree. Code in test/ counts only for the test files that name it, directly or through other
+ * code, and the manual only for those that mention Markdown. Everything else counts for all.
+ */
+export class Inputs {
+  readonly #root: string;
+  readonly #digests = new Map<string, string>();
+  readonly #code = new Map<string, string>();
+  readonly #common: string;
+  readonly #pages: string;
+
+  constructor(root: string, env: NodeJS.ProcessEnv = process.env) {
+    this.#root = root;
+    this.#readFolder('');
+    const paths = [...this.#digests.keys()];
+    const variables = Object.keys(env).filter((name) => /^WINDLASS(?:_|$)/.test(name) && !OWN_VARIABLES.test(name));
+    this.#common = digest(
+      this.#digestAll(paths.filter((path) => !isTestCode(path) && !isPage(path))),
+      ...variables.sort().map((name) => `${name}=${env[name]}`),
+    );
+    this.#pages = this.#digestAll(paths.filter(isPage));
+  }
+
+  /** `file` is relative to the root. */
+  digestTest(file: string): string {
+    const code = this.listCode(file);
+    const readsPages = code.some((path) => /\.md\b/.test(this.#code.get(path) ?? ''));
+    return digest(this.#common, this.#digestAll(code), readsPages ? this.#pages : '');
+  }
+
+  /** Lists the test file and the code that it names. Tests also start files as programs, so any mention counts. */
+  listCode(file: string): readonly string[] {
+    const found = new Set([file]);
+    for (const path of found)
+      for (const mention of new Set(this.#code.get(path)?.match(/[\w./-]+\.(?:tsx?|mjs)\b/g))) {
+        const tail = `/${mention.replace(/^(?:.*\.\/|\/)/, '')}`;
+        for (const other of this.#code.keys()) if (`/${other}`.endsWith(tail)) found.add(other);
+      }
+    return [...found];
+  }
+
+  #digestAll(paths: readonly string[]): string {
+    return digest(...paths.toSorted().map((path) => `${path} ${this.#digests.get(path)}`));
+  }
+
+  #readFolder(folder: string): void {
+    for (const entry of readdirSync(join(this.#root, folder), { withFileTypes: true })) {
+      const path = join(folder, entry.name);
+      const absolute = join(this.#root, path);
+      if (GENERATED.test(path)) continue;
+      if (entry.isDirectory()) this.#readFolder(path);
+      if (entry.isSymbolicLink()) this.#digests.set(path, digest('link', readlinkSync(absolute)));
+      if (!entry.isFile()) continue;
+      const content = readFileSync(absolute);
+      this.#digests.set(path, digest(statSync(absolute).mode & 0o100 ? 'program' : 'file', content));
+      if (isCode(path)) this.#code.set(path, content.toString());
+    }
+  }
+}

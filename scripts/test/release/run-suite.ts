@@ -1,0 +1,82 @@
+// Runs those files of the release suite that have not yet passed on the present sources, and sums up all results.
+import { relative } from 'node:path';
+import { createVitest, JsonReporter, type TestSpecification } from 'vitest/node';
+import { Inputs } from './inputs.ts';
+import { ResultRecorder } from './reporter.ts';
+import { type FileResult, hasPassed, readResult } from './results.ts';
+import { estimateSeconds, readTimes, saveTimes, selectShard } from './shards.ts';
+
+export interface SuiteOptions {
+  readonly root: string;
+  /** Parts of the paths of the files to run. Without any, all files run. */
+  readonly filters: readonly string[];
+  readonly shard: { readonly index: number; readonly count: number };
+  /** Also runs the files that have passed. */
+  readonly isFresh: boolean;
+  readonly savesTimes: boolean;
+  /** Where to write Vitest's JSON report of the files that run. */
+  readonly report: string | null;
+  /** Builds what these files need. */
+  prepare(files: readonly string[], inputs: Inputs): Promise<void>;
+}
+
+/** Returns the exit code. */
+export async function runSuite({ root, ...options }: SuiteOptions): Promise<number> {
+  const inputs = new Inputs(root);
+  const json = options.report ? [new JsonReporter({ outputFile: options.report })] : [];
+  const reporters = ['default' as const, ...json, new ResultRecorder(root, inputs)];
+  // The command `vitest` sets this too, and libraries read it.
+  process.env['NODE_ENV'] ??= 'test';
+  const vitest = await createVitest({ root, watch: false, reporters });
+  const getFile = ({ moduleId }: TestSpecification): string => relative(root, moduleId);
+  try {
+    const all = await vitest.globTestSpecifications([...options.filters]);
+    if (all.length === 0) {
+      console.error(`no file of the release suite matches: ${options.filters.join(' ')}`);
+      return 1;
+    }
+    const times = readTimes(root);
+    // A file that runs alone occupies the machine for all of its time, and others share it.
+    const workers = new Map(all.map((found) => [getFile(found), found.project.config.maxWorkers || 1]));
+    const weigh = (file: string): number => estimateSeconds(times, file) / workers.get(file)!;
+    const files = selectShard([...workers.keys()], weigh, options.shard);
+    const due = files.filter((file) => options.isFresh || !hasPassed(readResult(root, file, inputs.digestTest(file))));
+    console.log(`release: ${due.length} of ${files.length} files to run; the others have passed on these sources`);
+    let hasStrayErrors = false;
+    if (due.length > 0) {
+      await options.prepare(due, inputs);
+      await vitest.standalone();
+      const { unhandledErrors } = await vitest.runTestSpecifications(all.filter((one) => due.includes(getFile(one))));
+      hasStrayErrors = unhandledErrors.length > 0;
+    }
+    const now = new Inputs(root);
+    const results = new Map(files.map((file) => [file, readResult(root, file, now.digestTest(file))]));
+    if (options.savesTimes) {
+      const measured = [...results].flatMap(([file, result]) => (hasPassed(result) ? [[file, result.seconds]] : []));
+      const isWhole = options.filters.length === 0 && options.shard.count === 1;
+      const kept = Object.entries(times).filter(([file]) => !isWhole || results.has(file));
+      saveTimes(root, Object.fromEntries([...kept, ...measured]));
+    }
+    return printSummary(results) > 0 || hasStrayErrors ? 1 : 0;
+  } finally {
+    await vitest.close();
+  }
+}
+
+/** Returns the number of failures. A file without a result counts as one. */
+function printSummary(results: ReadonlyMap<string, FileResult | null>): number {
+  const missing = ['the file: it did not end, or its sources changed during the run'];
+  const failures = [...results].flatMap(([file, result]) =>
+    (result?.failures ?? missing).map((failure) => `${file} > ${failure}`),
+  );
+  const rerun = [...results].flatMap(([file, result]) => (hasPassed(result) && result.hasFailedBefore ? file : []));
+  const sum = (key: 'passed' | 'skipped'): number =>
+    [...results.values()].reduce((total, result) => total + (result?.[key] ?? 0), 0);
+  for (const failure of failures) console.log(`failed: ${failure}`);
+  for (const file of rerun) console.log(`passed only on a rerun: ${file}`);
+  if (sum('skipped') > 0) console.log(`${sum('skipped')} not run (skipped or todo)`);
+  console.log(
+    `${sum('passed')} passed, ${failures.length} failed; ${rerun.length} of ${results.size} files passed only on a rerun`,
+  );
+  return failures.length;
+}
