@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { unquiesceStack } from '../../src/operations/lifecycle/quiesce.ts';
 import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
@@ -19,6 +19,7 @@ import { docker, Fleet, until } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { PROTECTED } from '../protect.ts';
+import { createAppContext } from './app-context.ts';
 
 const PROJECT = 'wlt-node-data';
 const STACK = `${PROJECT}@attic`;
@@ -77,7 +78,7 @@ async function apply(): Promise<void> {
 function withPayloads(override: (payloads: Payloads) => Partial<Payloads>): OperationContext {
   const ports = deps.nodePorts!.get('attic')!;
   const payloads = { ...ports.payloads!, ...override(ports.payloads!) };
-  return new OperationContext({ ...deps, nodePorts: new Map([...deps.nodePorts!, ['attic', { ...ports, payloads }]]) });
+  return createAppContext({ ...deps, nodePorts: new Map([...deps.nodePorts!, ['attic', { ...ports, payloads }]]) });
 }
 
 async function runRestore(id: string, context = ctx): Promise<void> {
@@ -142,7 +143,7 @@ volumes: { data: {} }
     settleMs: 100,
     settleSamples: 1,
   });
-  ctx = new OperationContext(deps);
+  ctx = createAppContext(deps);
 });
 
 afterAll(async () => {

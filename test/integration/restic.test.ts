@@ -13,13 +13,14 @@ import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
+import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-restic';
 const COPY = 'wlt-restic-copy';
@@ -127,7 +128,7 @@ volumes: { data: {} }
     settleSamples: 2,
     archives: { restic: { repository: world.repository, passwordFile: world.passwordFile } },
   });
-  ctx = new OperationContext(deps);
+  ctx = createAppContext(deps);
   await deps.source.fetch();
 });
 afterAll(async () => {
@@ -256,7 +257,7 @@ describe('a stack with data in restic', () => {
       source: { name: 'main', url: fleet.bare, ref: 'main' },
     });
     try {
-      const { archive } = await backup(new OperationContext(without), STACK, { signal: never, isNested: true });
+      const { archive } = await backup(createAppContext(without), STACK, { signal: never, isNested: true });
       const { manifest } = await readArchive(without.archives!, archive);
       expect(manifest.version).toBe(8);
       await expect(without.archives!.store.verify(first)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });

@@ -2,9 +2,9 @@
 import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
-import { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
 import { PROTECTED } from '../protect.ts';
@@ -123,7 +123,7 @@ vars: { image: "${MARIADB_IMAGE.tag}", database: shop, user: keeper, password: "
 
   it('restores rows, history, stored programs, accounts and owners', async () => {
     queryAsRoot('DELETE FROM orders; DROP DATABASE `old shop`; DROP USER reporter; CREATE DATABASE later');
-    const ctx = new OperationContext(deps);
+    const ctx = createAppContext(deps);
     await deps.source.fetch();
     const header = { apiVersion: 'windlass/v1', reason: 'a test', expires: '2100-01-01T00:00:00Z' } as const;
     const planned = await planRequestOperation(ctx, { ...header, kind: 'Restore', stack: STACK, archive }, never);

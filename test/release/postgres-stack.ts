@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
-import { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { docker, Fleet, inspect, until } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
 
 const { signal } = new AbortController();
@@ -25,7 +25,7 @@ export function openStack({ service = 'db', settings = PROTECTED } = {}) {
     const source = { name: 'main', url: fleet.bare, ref: 'main' };
     const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 300 });
     try {
-      const ctx = new OperationContext(deps);
+      const ctx = createAppContext(deps);
       const planned = await planRequestOperation(ctx, { stack: name, ...request }, signal);
       return planned.kind === 'wait'
         ? planned

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { planPurge, purge } from '../../src/operations/requests/purge.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PLAIN, PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-byreq';
@@ -44,7 +45,7 @@ describe('a stack created by a request', () => {
     const source = { name: 'main', url: fleet.bare, ref: 'main' };
     const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
     try {
-      await work(new OperationContext(deps));
+      await work(createAppContext(deps));
     } finally {
       await deps.close();
     }

@@ -7,11 +7,11 @@ import { openPayloads } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { buildHelperImage } from '../integration/switch-helper-image.ts';
 import { PROTECTED } from '../protect.ts';
 
@@ -39,7 +39,7 @@ async function runRestore(id: string, failures = 0): Promise<void> {
     get: (target, key) =>
       key === 'up' && failures-- > 0 ? () => Promise.reject(new Error('injected')) : Reflect.get(target, key, target),
   });
-  const ctx = new OperationContext({ ...deps, payloads, engine });
+  const ctx = createAppContext({ ...deps, payloads, engine });
   const result = await planRestore(ctx, { stack: STACK, archive, safety: 'none' }, never);
   if (result.kind === 'wait') throw new Error(result.why);
   await restore(ctx, result.plan, { signal: never, backup: () => Promise.reject(new Error('unexpected')), id });
@@ -75,7 +75,7 @@ afterAll(async () => {
 it('copies the old data back after a failed deploy, and otherwise the archived data in', async () => {
   write('archived', '70:71');
   const archived = describeData();
-  archive = (await backup(new OperationContext({ ...deps, payloads }), STACK, { signal: never })).archive;
+  archive = (await backup(createAppContext({ ...deps, payloads }), STACK, { signal: never })).archive;
   write('damaged', '80:81');
   inside('for root in /data /share; do echo film > $root/media/film; chown 90:91 $root/media/film; done');
   const damaged = describeData();
