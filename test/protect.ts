@@ -143,9 +143,12 @@ function loadStacks(checkout: Checkout): readonly LoadedStack[] {
   const entries = [...checkout.tracked].sort().map((path) => ({ path, mode: '100644', oid: path }) as const);
   const read = (request: LoadRequest): Text => {
     if (typeof request === 'string') return checkout.read(request) as Text;
+    if (request.kind === 'host-file' && existsSync(request.path) && request.path.startsWith('/')) return '';
     return request.kind === 'lenient-text' ? (checkout.read(request.path) as Text) : MISSING;
   };
-  const loading = load({ listing: { commit: '', entries, trees: new Map() }, bundled: readBundledApps() });
+  // The values in the files of the host and the overlay change no proposal, so those files are not read.
+  const listing = { commit: '', entries, trees: new Map() };
+  const loading = load({ listing, bundled: readBundledApps(), overlayNodes: ['local'] });
   let step = loading.next();
   while (!step.done) step = loading.next(new Map(step.value.map((request) => [request, read(request)])));
   for (const [name, [problem]] of step.value.broken)
