@@ -1,4 +1,4 @@
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { docker, inspect } from '../e2e/fleet.ts';
 import { ensurePostgres14Image, ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
 import { PLAIN } from '../protect.ts';
@@ -6,6 +6,9 @@ import { openStack } from './postgres-stack.ts';
 
 const [OLD, NEW] = [`${POSTGRES}:15`, `${POSTGRES}:18`];
 const HOME = '/var/lib/postgresql';
+
+// The gate rehearses each upgrade, so a test runs several of them.
+vi.setConfig({ testTimeout: 1_200_000 });
 
 beforeAll(() => Promise.all([ensurePostgresImages(), ensurePostgres14Image()]), 900_000);
 
