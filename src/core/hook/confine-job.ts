@@ -21,10 +21,17 @@ export function findJobEscape(desired: SandboxedStack, volume: string): string |
   return grant?.description ?? null;
 }
 
+/** A host folder becomes an anonymous volume, so that the job still finds its path. Any other way out is dropped. */
+function confineMount(desired: SandboxedStack, volume: string): string | null {
+  if (findJobEscape(desired, volume) === null) return volume;
+  const { source, target } = parseJobMount(volume)!;
+  return desired.sandbox?.jobFolders?.includes(source) ? target : null;
+}
+
 /** Returns the settings unchanged unless the stack is in a sandbox. */
 export function confineJob(desired: SandboxedStack, { image, volumes }: JobSettings): JobSettings {
   return {
     image: image && (desired.sandbox?.images[normalizeImageTag(image)] ?? image),
-    volumes: volumes?.filter((volume) => findJobEscape(desired, volume) === null) ?? null,
+    volumes: volumes?.flatMap((volume) => confineMount(desired, volume) ?? []) ?? null,
   };
 }

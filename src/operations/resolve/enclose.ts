@@ -7,7 +7,7 @@ import type { VolumeOwner } from '../../core/state/desired.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { findBootTarget } from './boot-target.ts';
-import { getStandInDir, planStandIns } from './host-stand-ins.ts';
+import { getStandInDir, listJobFolders, planStandIns } from './host-stand-ins.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -57,6 +57,7 @@ export async function encloseModel(
       ],
       ...described,
       copiedFiles,
+      jobFolders: await listJobFolders(resolution),
       ports: listPublishedPorts(project),
       ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),
     },

@@ -1,10 +1,11 @@
 // Plans the stand-ins that the sandboxed copy of a stack gets for mounted host paths that are not in its archive: an
 // empty folder for a folder, and a copy for a permitted file. It also copies those files.
 import { once } from 'node:events';
-import { dirname, extname, join, resolve } from 'node:path';
+import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
 import type { ComposeProject } from '../../core/compose/project.ts';
 import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { parseJobMount } from '../../core/hook/mount.ts';
 import { isGranted } from '../../core/host-access/grants.ts';
 import { listGrants } from '../../core/host-access/policy.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -14,6 +15,7 @@ import type { StandIns } from '../../core/render/sandbox.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import { getStacksDir } from '../stack-paths.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -39,12 +41,7 @@ export async function planStandIns(
     const isTimeZone = TIME_ZONE_FILES.includes(path);
     if (SYSTEM_PATHS.test(path) && !isTimeZone) continue;
     const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
-    const info = await Promise.race([
-      host.inspect(path).catch(ignoreFault),
-      once(AbortSignal.timeout(INSPECT_TIMEOUT_MS), 'abort').then(() => null),
-    ]);
-    // The engine may see a path that this process does not. Its name must then tell whether it is a folder.
-    const isFolder = info ? info.kind === 'directory' : extname(path) === '' && !isWithin(path, '/etc');
+    const { info, isFolder } = await inspectPath(host, path);
     if (isFolder && !isTimeZone) folders.push(path);
     // Swarm gets no copied files, because a task may run on another host than the one that has them.
     if (info?.kind !== 'file' || stack.runtime === 'swarm') continue;
@@ -56,6 +53,27 @@ export async function planStandIns(
     copiedFiles[copy] = info.realPath;
   }
   return { folders, files, copiedFiles };
+}
+
+/** Lists the host folders that the stack's jobs mount, apart from those of the system. */
+export async function listJobFolders({ deps, stack, snapshot }: Resolution): Promise<readonly string[]> {
+  const volumes = listContainerJobs({ stack, snapshot }).flatMap((job) => job.volumes ?? []);
+  const folders: string[] = [];
+  for (const path of new Set(volumes.flatMap((volume) => parseJobMount(volume)?.source ?? []))) {
+    if (!isAbsolute(path) || SYSTEM_PATHS.test(path)) continue;
+    const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+    if ((await inspectPath(host, path)).isFolder) folders.push(path);
+  }
+  return folders;
+}
+
+async function inspectPath(host: HostPaths, path: string) {
+  const info = await Promise.race([
+    host.inspect(path).catch(ignoreFault),
+    once(AbortSignal.timeout(INSPECT_TIMEOUT_MS), 'abort').then(() => null),
+  ]);
+  // The engine may see a path that this process does not. Its name must then tell whether it is a folder.
+  return { info, isFolder: info ? info.kind === 'directory' : extname(path) === '' && !isWithin(path, '/etc') };
 }
 
 /**
