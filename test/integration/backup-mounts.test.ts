@@ -5,17 +5,20 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
+import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-mounts';
 const EXTERNAL = 'wlt-mounts-shared';
 const { signal } = new AbortController();
-const fleet = new Fleet();
-const bare = new Fleet();
+const fleet = new Fleet({ settings: PROTECTED });
+/** This fleet pulls the commits of the first one, and so has the same settings. */
+const bare = new Fleet({ settle: '100ms' });
 const overlay = join(fleet.dir, 'overlay');
 const host = join(fleet.dir, 'srv');
 
@@ -70,11 +73,11 @@ async function open({ bare: url, state: stateDir }: Fleet, hostRoots: readonly s
     ...(stateDir === fleet.state ? { overlay } : {}),
   });
   opened.push(deps);
-  return new OperationContext(deps);
+  return createAppContext(deps);
 }
 
 const allowing = (hostRoots: readonly string[]): OperationContext =>
-  new OperationContext({ ...ctx.deps, settings: { ...ctx.deps.settings, hostRoots } });
+  createAppContext({ ...ctx.deps, settings: { ...ctx.deps.settings, hostRoots } });
 
 async function runCli(...args: string[]): Promise<void> {
   const { code, out, err } = await fleet.windlass(...args, '--overlay', overlay);
@@ -206,7 +209,7 @@ describe('a stack that boots twice, after a failed deploy', () => {
   app:
     image: windlass-test/busybox:1
     command: [sh, -c, 'echo boot | tee -a /host/boots >>/anonymous/boots; touch /ready; exec sleep 1d']
-    healthcheck: { test: [CMD, test, -e, /ready], interval: 1m, start_period: 1m, start_interval: 200ms }
+    healthcheck: { test: [CMD, test, -e, /ready], interval: 1m, start_period: 10m, start_interval: 200ms }
     stop_grace_period: 0s
     network_mode: none
     volumes: [${folder}:/host, ${folder}/inner:/inner, /anonymous${mounts}]
@@ -224,6 +227,8 @@ volumes: { uploads: {} }
 kind: Stack
 name: ${name}
 backup: { hostPaths: [${folder}] }
+# The gate would keep the broken update from the live stack.
+safeUpdates: false
 hooks: { pre_restore: [{ sleep: 1ms }] }
 `,
     });

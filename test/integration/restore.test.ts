@@ -4,15 +4,18 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED, VARIANTS } from '../protect.ts';
 import { sweep } from '../sweep.ts';
+import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-restore';
 const OTHER = 'wlt-restore-copy';
@@ -55,7 +58,7 @@ volumes:
   data: { labels: { kept: "yes" } }
 `;
 
-describe('a restore', () => {
+describe.each(sweep(VARIANTS, [PROTECTED]))('a restore with $name settings', (settings) => {
   let fleet: Fleet;
   let deps: OpenDependencies;
   let ctx: OperationContext;
@@ -72,24 +75,25 @@ describe('a restore', () => {
     restore(ctx, await planned(request), { signal: never, backup: safety, id });
 
   beforeAll(async () => {
-    fleet = new Fleet();
-    fleet.owns(STACK, OTHER, APP, `${APP}-boot1`, PG, `${PG}-boot1`, `${PG}-2`, `${PG}-2-boot1`);
+    fleet = new Fleet({ settle: '100ms', settings });
+    fleet.owns(STACK, `${STACK}-drill`, OTHER, APP, `${APP}-boot1`, PG, `${PG}-boot1`, `${PG}-2`, `${PG}-2-boot1`);
     fleet.removeLeftovers();
     fleet.push({
       [`stacks/${STACK}/stack.yaml`]:
         'apiVersion: windlass/v1\nkind: Stack\nvars: { PASSWORD: "@secret(20,alnum)!" }\n',
       [`stacks/${STACK}/compose.yaml`]: compose('1'),
       [`stacks/${STACK}/conf/from-git`]: 'first\n',
+      ...DUMPED,
     });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
     deps = await openDependencies({
       stateDir: fleet.state,
       source: { name: 'main', url: fleet.bare, ref: 'main' },
-      settleMs: 500,
+      settleMs: 100,
       settleSamples: 2,
     });
-    ctx = new OperationContext(deps);
+    ctx = createAppContext(deps);
     await deps.source.fetch();
     exec(
       `${STACK}-web-1`,
@@ -98,6 +102,8 @@ describe('a restore', () => {
       'echo old > /data/file; chown 999:26 /data/file; chmod 600 /data/file; echo old > /conf/file',
     );
     archive = (await backup(ctx, STACK, { signal: never })).archive;
+    const { payloads } = (await readArchive(deps.archives!, archive)).manifest;
+    expect(payloads.map(({ format }) => format)).toEqual(Array(2).fill(settings.hasRestic ? 'restic' : 'tar+zstd'));
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo new > /data/file; touch /data/more; echo new > /conf/file');
     fleet.push({ [`stacks/${STACK}/compose.yaml`]: compose('2'), [`stacks/${STACK}/conf/from-git`]: 'second\n' });
     const again = await fleet.windlass('apply', '--yes');
@@ -158,7 +164,7 @@ describe('a restore', () => {
     // Git declares another image, but the stack stays at the restored revision.
     const { commit } = (await planned()) ?? {};
     expect(commit).toBe(deps.store.applied(STACK)?.revision);
-    const got = await fleet.windlass('get', STACK);
+    const got = await fleet.query('get', STACK);
     expect(got.out + got.err).not.toMatch(/error/i);
     // The restored volumes have the labels that Compose expects, so there is no drift.
     const snapshot = await ctx.reader.read(deps.store.applied(STACK)!.revision);
@@ -180,10 +186,6 @@ describe('a restore', () => {
   });
 
   it('boots twice to replay a dump into a fresh volume', async () => {
-    fleet.push(DUMPED);
-    const applied = await fleet.windlass('apply', '--stack', APP, '--yes');
-    expect(applied.code, applied.err).toBe(0);
-    await deps.source.fetch();
     exec(`${APP}-db`, 'sh', '-c', 'echo old > /data/file');
     const archiveId = (await backup(ctx, APP, { signal: never })).archive;
     exec(`${APP}-db`, 'sh', '-c', 'echo new > /data/file');
@@ -265,7 +267,7 @@ describe('a restore', () => {
       `${STACK}_data:/d`,
       'windlass-test/busybox:1',
       'sleep',
-      '60',
+      '1d',
     );
     await expect(planned().finally(() => docker('rm', '-f', otherContainer))).rejects.toThrow('--rm');
   });
@@ -305,7 +307,7 @@ volumes:
   it('rolls back if the restored stack fails to start', async () => {
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo live > /data/file');
     const plan = await planned();
-    const failing = new OperationContext({
+    const failing = createAppContext({
       ...deps,
       engine: new Proxy(deps.engine, {
         get(target, key) {

@@ -1,11 +1,14 @@
-// Backs up PostgreSQL on a worker of a real Swarm, and restores it on a signed request.
+// Backs up stacks on the workers of a real Swarm, and restores PostgreSQL on a signed request.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-swdata';
 const SERVICE = `${STACK}_db`;
 const VOLUME = `${STACK}_data`;
+const STOPPED = 'wlt-swstop';
+const HEAD = 'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: cluster\n';
 const IMAGE = 'windlass-test/postgres:15';
 
 const declareDatabase = (constraint: string): string => `services:
@@ -13,11 +16,25 @@ const declareDatabase = (constraint: string): string => `services:
     image: ${IMAGE}
     environment: { POSTGRES_USER: app, POSTGRES_PASSWORD: secret, PGDATA: /data/pgdata }
     volumes: [data:/data]
-    healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1, -U, app], interval: 1s, start_period: 60s }
+    healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1, -U, app], interval: 1s, start_period: 10m }
     deploy:
       endpoint_mode: dnsrr
       update_config: { monitor: 1s }
       placement: { constraints: ["${constraint}"] }
+volumes:
+  data: {}
+`;
+
+const WRITER = `services:
+  writer:
+    image: ${IMAGE}
+    entrypoint: [sleep, 1d]
+    stop_grace_period: 0s
+    volumes: [data:/data]
+    deploy:
+      endpoint_mode: dnsrr
+      update_config: { monitor: 1s }
+      placement: { constraints: [node.role == worker] }
 volumes:
   data: {}
 `;
@@ -28,11 +45,24 @@ let fleet: RemoteFleet;
 beforeAll(async () => {
   swarm = await startSwarm(['node1', 'node2', 'node3'], { images: [IMAGE] });
   const { node1, node2, node3 } = swarm.hosts;
-  fleet = new RemoteFleet({
-    cluster: node1.getSettings('tls'),
-    first: node2.getSettings('ssh'),
-    second: node3.getSettings('tls'),
+  fleet = new RemoteFleet(
+    {
+      cluster: node1.getSettings('tls'),
+      first: node2.getSettings('ssh'),
+      second: node3.getSettings('tls'),
+    },
+    { settings: PROTECTED },
+  );
+  await swarm.manager.docker('volume', 'create', VOLUME);
+  fleet.push({
+    [`${STACK}/stack.yaml`]: HEAD,
+    [`${STACK}/compose.yaml`]: declareDatabase('node.role == worker'),
+    [`${STOPPED}/stack.yaml`]: `${HEAD}backup: { quiesce: { writer: stop } }\n`,
+    [`${STOPPED}/compose.yaml`]: WRITER,
   });
+  await fleet.initTrust();
+  fleet.startController();
+  await fleet.waitForReady(fleet.push(), `${STACK}@cluster`, `${STOPPED}@cluster`);
 });
 afterAll(async () => {
   await fleet?.dispose();
@@ -42,43 +72,51 @@ afterAll(async () => {
 const query = (statement: string): Promise<string> =>
   swarm.execInService(SERVICE, 'psql', '-qtAX', '-U', 'app', '-c', statement);
 
-it('backs up PostgreSQL on a worker and restores it on a signed request', async () => {
-  const id = `${STACK}@cluster`;
-  await swarm.manager.docker('volume', 'create', VOLUME);
-  fleet.push({
-    [`${STACK}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: cluster\n',
-    [`${STACK}/compose.yaml`]: declareDatabase('node.role == worker'),
-  });
-  await fleet.initTrust();
-  fleet.startController();
-  await fleet.waitForReady(fleet.push(), id);
-  const [before] = await swarm.waitForTasks(SERVICE, 1);
-  const holder = before?.node ?? '';
-  await query("create table entries (id text); insert into entries values ('archived')");
+async function backUp(stack: string): Promise<string> {
+  const { code, out, err } = await fleet.windlass('backup', `${stack}@cluster`);
+  expect(code, err).toBe(0);
+  return out.trim();
+}
 
-  // The service is not pinned, so only the backup keeps it on its node.
-  const backup = await fleet.windlass('backup', id, '-o', 'json');
-  expect(backup.code, backup.err).toBe(0);
-  const archive = /"archive":\s*"([0-9a-f]{64})"/.exec(backup.out)?.[1] ?? '';
-  const [after] = await swarm.waitForTasks(SERVICE, 1);
-  expect(after?.node).toBe(holder);
+it('keeps a service that is not pinned on its node while a backup stops it', async () => {
+  const service = `${STOPPED}_writer`;
+  const [before] = await swarm.waitForTasks(service, 1);
+  await swarm.execInService(service, 'touch', '/data/file');
+  await backUp(STOPPED);
+  const [after] = await swarm.waitForTasks(service, 1);
+  expect(after?.node).toBe(before?.node);
   expect(after?.id).not.toBe(before?.id);
   const format = '{{json .Spec.TaskTemplate.Placement.Constraints}}';
-  expect(await swarm.manager.docker('service', 'inspect', '--format', format, SERVICE)).toBe('["node.role == worker"]');
+  expect(await swarm.manager.docker('service', 'inspect', '--format', format, service)).toBe('["node.role == worker"]');
+
+  // The removal of the backup's pin has not replaced the task by the time that the next commit is deployed.
+  await fleet.waitForReady(fleet.push({ 'README.md': 'The fleet\n' }), `${STOPPED}@cluster`);
+  expect(await swarm.listRunningTasks(service)).toEqual([after]);
+});
+
+it('backs up PostgreSQL on a worker and restores it on a signed request', async () => {
+  const id = `${STACK}@cluster`;
+  const [task] = await swarm.waitForTasks(SERVICE, 1);
+  const holder = task?.node ?? '';
+  await query("create table entries (id text); insert into entries values ('archived')");
+  await swarm.execInService(SERVICE, 'sh', '-c', 'echo archived >/data/upload');
+  const archive = await backUp(STACK);
   await query("insert into entries values ('later')");
+  await swarm.execInService(SERVICE, 'sh', '-c', 'echo later >/data/upload');
 
   await fleet.waitForReady(
     fleet.push({ [`${STACK}/compose.yaml`]: declareDatabase(`node.hostname == ${holder}`) }),
     id,
   );
-  // Neither the removal of the backup's pin nor the new constraint has replaced the task.
-  expect(await swarm.listRunningTasks(SERVICE)).toEqual([after]);
+  // Neither the dumps nor the new constraint have replaced the task.
+  expect(await swarm.listRunningTasks(SERVICE)).toEqual([task]);
   await fleet.submitRequest('undo', 'restore', id, '--archive', archive);
   // Polling the CLI would slow the controller down.
   await fleet.waitFor(() => /request undo (succeeded|failed|indeterminate|refused)/.test(fleet.log), Boolean);
 
   expect(await fleet.readJson('requests', 'undo'), fleet.log).toMatchObject({ snapshot: { state: 'succeeded' } });
   expect(await query('select id from entries')).toBe('archived');
+  expect(await swarm.execInService(SERVICE, 'cat', '/data/upload')).toBe('archived');
   expect(await swarm.listRunningTasks(SERVICE)).toMatchObject([{ node: holder }]);
   for (const [name, host] of Object.entries(swarm.hosts)) {
     const volumes = (await host.docker('volume', 'ls', '--quiet', '--filter', `name=${STACK}`)).split('\n');
