@@ -6,7 +6,8 @@ import { COMMIT_STEPS } from './steps/commits.ts';
 import { DATA_STEPS, MOVE } from './steps/data.ts';
 import { DISTURBANCE_STEPS } from './steps/disturbances.ts';
 import { INSTALL, selectStart } from './steps/starts.ts';
-import type { Model, Step } from './steps/step.ts';
+import { type Model, protect, type Step } from './steps/step.ts';
+import { isProtectedSeed } from './system/protection.ts';
 import { REMOTE_NODES, World } from './system/world.ts';
 
 const LENGTH = 10;
@@ -30,6 +31,7 @@ export const createProjectVariant = (nodes: 1 | 2): Variant<Step> => ({
         await world.create(project.node);
         await start.run(scene, project, choices);
         await judge.records.append();
+        if (isProtectedSeed(seed)) await protect(scene);
       },
       allows(step, done) {
         // Every history with two nodes gets to its move.

@@ -4,8 +4,15 @@ import { parseSeeds } from '../simulation/seeds.ts';
 import { createProjectVariant } from './generated-project.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
 import { SHOP_VARIANT } from './shop/variant.ts';
+import { isProtectedSeed } from './system/protection.ts';
 
-/** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a restore and a rollback. */
+const describeSettings = (seed: number): string =>
+  isProtectedSeed(seed) ? 'the settings of protect' : 'plain settings';
+
+/**
+ * The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a restore and a rollback.
+ * Only seed 1007 has the settings of `protect`, because the gate makes each update several times as slow.
+ */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
   { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '3,4' },
@@ -21,14 +28,14 @@ for (const { subject, variant, variable, byDefault } of VARIANTS) {
   const text = hasSelection ? process.env[variable] : byDefault;
   for (const seed of text ? parseSeeds(variable, text) : [])
     it.concurrent(
-      `seed ${seed} on ${subject} keeps the guarantees`,
+      `seed ${seed} on ${subject}, with ${describeSettings(seed)}, keeps the guarantees`,
       async () => {
         const startMs = performance.now();
         const outcome = await runHistory(variant, { seed, shrinks, keepsFailure });
         const { failure } = outcome;
         outcomes.push(outcome);
         const seconds = Math.round((performance.now() - startMs) / 1000);
-        const title = `${variable}=${seed} ${failure ? 'failed' : 'passed'} after ${seconds} s`;
+        const title = `${variable}=${seed} with ${describeSettings(seed)} ${failure ? 'failed' : 'passed'} after ${seconds} s`;
         const replay = `Replay: ${variable}=${seed} npm run test:histories`;
         const details = failure ? [failure.message, failure.evidence, replay] : [];
         console.log([title, formatSteps(outcome), ...details].join('\n'));

@@ -1,5 +1,5 @@
 // Waits until the stack is at rest (G5, G6), and then asks all the other judges.
-import { dropsData, getJobService, listActive, type Project } from '../model/project.ts';
+import { dropsData, getJobService, listActive, listServers, type Project } from '../model/project.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Version, World } from '../system/world.ts';
 import { JobLog, requireBracket, requireNoDeployHooks, requireNoOpenPhase, requireOperation } from './job-log.ts';
@@ -13,7 +13,7 @@ import {
   selectService,
   type View,
 } from './views.ts';
-import { type Guarantee, waitFor } from './violation.ts';
+import { type Guarantee, Violation, waitFor } from './violation.ts';
 
 /** What has happened since the last verdict, as far as it changes what may be expected. */
 export interface Circumstances {
@@ -23,12 +23,16 @@ export interface Circumstances {
   readonly operation?: 'backup' | 'restore' | 'move' | 'adoption';
 }
 
+type StatusTest = (status: StackStatus) => boolean | Promise<boolean>;
+
 interface Verdict {
   readonly version: Version;
   readonly expected: View;
   readonly actual: View;
 }
 
+/** The gate puts up to two backups and a deploy to a copy before an update. This is still far below the ten minutes. */
+const GATED_BOUND_MS = 240_000;
 const REFUSALS = ['Conflict', 'VolumeChanged'];
 
 export const isIdle = (status: StackStatus | null): boolean =>
@@ -56,12 +60,18 @@ export class Judge {
   }
 
   /** Like `waitFor`, and meanwhile watches for a second copy. */
-  waitForStatus(guarantee: Guarantee, expectation: string, test: (status: StackStatus) => boolean | Promise<boolean>) {
-    return waitFor(guarantee, expectation, async () => {
+  waitForStatus(guarantee: Guarantee, expectation: string, test: StatusTest, boundMs?: number) {
+    const probe = async () => {
       await this.records.checkSingleCopy();
       const status = await this.#world.readStatus();
       return status && (await test(status)) && status;
-    });
+    };
+    return waitFor(guarantee, expectation, probe, boundMs);
+  }
+
+  /** Like `waitForStatus`, for the outcome of a commit, which may have to pass the gate first. */
+  waitForUpdate(guarantee: Guarantee, expectation: string, test: StatusTest) {
+    return this.waitForStatus(guarantee, expectation, test, this.#world.protection ? GATED_BOUND_MS : undefined);
   }
 
   /** Waits until the newest commit is Ready, or is refused because it would leave data behind. */
@@ -69,7 +79,7 @@ export class Judge {
     const { head } = this.#world;
     const isRisky = this.#listProjectsSinceVerdict().some((project) => dropsData(project, head.project));
     const [status] = await settleBoth(
-      this.waitForStatus('G5', `the stack is Ready at ${head.commit.slice(0, 7)}`, (status) => {
+      this.waitForUpdate('G5', `the stack is Ready at ${head.commit.slice(0, 7)}`, (status) => {
         const ready = findCondition(status, 'Ready');
         if (ready?.revision !== head.commit || !isIdle(status)) return false;
         return ready.status === 'True' || (isRisky && REFUSALS.includes(ready.reason));
@@ -85,6 +95,18 @@ export class Judge {
       const isHeld = ['RolledBack', 'Held'].includes(findCondition(status, 'Ready')?.reason ?? '');
       return isHeld && isIdle(status) && findCondition(status, 'Healthy')?.status === 'True';
     });
+  }
+
+  /** Returns whether the newest commit has failed its rehearsal, and then requires that no container was replaced. */
+  async checkHeldByGate(): Promise<boolean> {
+    const world = this.#world;
+    const rehearsal = (await world.readStatus())?.lastRehearsal;
+    if (rehearsal?.revision !== world.head.commit || rehearsal.outcome !== 'failed') return false;
+    const containers = await world.listContainers();
+    const servers = listServers(this.running.project).flatMap(({ name }) => selectService(this.#last!.actual, name));
+    const lost = servers.find(({ id }) => !containers.some(({ Id }) => Id === id));
+    if (lost) throw new Violation('G5', `${lost.service} was replaced, although its update failed the rehearsal`);
+    return true;
   }
 
   /** Requires that `version` runs with all data, and got there as the guarantees say. Returns whether a service changed. */

@@ -4,6 +4,14 @@ import { requireSuccess, runCommand } from '../steps/step.ts';
 import { BACKUP_OBSTACLE } from './release.ts';
 import { isReady, isServing, pushAny, type Scene, type Step } from './step.ts';
 
+/** Commits the settings of `protect`, which must leave the app running. */
+export async function protect({ world, judge, note }: Scene): Promise<void> {
+  const app = await judge.identifyApp();
+  note(`protect sets ${Object.keys(await world.protect()).join(', ')}`);
+  await judge.expectReady();
+  if ((await judge.identifyApp()) !== app) throw new Violation('G1', 'the settings of protect have restarted the app');
+}
+
 export async function backUp({ model, world, judge, note }: Scene): Promise<void> {
   const { client } = world;
   const release = model.decisions.wanted;

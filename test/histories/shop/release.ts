@@ -84,7 +84,7 @@ export function renderRelease(name: string, release: Release): Record<string, st
   const settings = {
     adopt: true,
     oneShotAttempts: ATTEMPTS,
-    safeUpdates: release.safeUpdates,
+    ...(release.safeUpdates && { safeUpdates: release.safeUpdates }),
     ...(release.declaresDatabase && { databases: { [release.database]: 'postgres' } }),
     ...(release.rollsBack && { onFailure: 'rollback' }),
     ...(release.isFrozen && { windows: [FREEZE] }),

@@ -2,9 +2,10 @@
 import { join } from 'node:path';
 import type { Variant } from '../history.ts';
 import type { Choices } from '../model/choices.ts';
+import { isProtectedSeed } from '../system/protection.ts';
 import { run } from '../system/run.ts';
 import { COMMIT_STEPS } from './commits.ts';
-import { DATA_STEPS } from './data.ts';
+import { DATA_STEPS, protect } from './data.ts';
 import { Decisions } from './decisions.ts';
 import { INCIDENT_STEPS } from './incidents.ts';
 import { ShopJudge } from './judge.ts';
@@ -79,6 +80,7 @@ export const SHOP_VARIANT: Variant<Step> = {
         if (isTakeover) await startWithCompose(scene);
         world.windlass.start();
         await whileWriting(scene.judge.expectReady());
+        if (isProtectedSeed(seed)) await whileWriting(protect(scene));
       },
       allows: (step, done) =>
         (done < LENGTH || (!isReady(model) && (done < LENGTH + OVERTIME || step.isCure === true))) &&

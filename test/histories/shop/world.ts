@@ -7,6 +7,7 @@ import type { ShopClient } from '../../shop/client.ts';
 import { ensureShopImage } from '../../shop/image.ts';
 import { Shop } from '../../shop/shop.ts';
 import { type Container, Engine, getService, isRunning } from '../system/engine.ts';
+import { addSettings, runProtect, type Settings } from '../system/protection.ts';
 import { Repository } from '../system/repository.ts';
 import { run } from '../system/run.ts';
 import { type StackStatus, Windlass } from '../system/windlass.ts';
@@ -31,6 +32,8 @@ export class ShopWorld {
   readonly versions: Version[] = [];
   readonly #images = new AppImages(this.stack, this.folder);
   #shop: Shop | undefined;
+  /** The settings of `protect` that no release decides on. */
+  #protection: Settings | null = null;
 
   get head(): Version {
     return this.versions.at(-1)!;
@@ -63,7 +66,27 @@ export class ShopWorld {
   async commit(release: Release, message: string): Promise<void> {
     const rendered = renderRelease(this.stack, release);
     const files = release.isBuilt ? rendered : await this.#images.replaceBuilds(rendered);
+    // `protect` would keep an explicit `false`, so the commits before it leave the setting out.
+    if (this.#protection)
+      files['stack.yaml'] = addSettings(files['stack.yaml']!, { ...this.#protection, safeUpdates: false });
     this.versions.push({ commit: await this.repository.commit(files, message), release });
+  }
+
+  /**
+   * Runs `protect`, commits its settings, and returns them. The gate and the declared database become part of the
+   * release, because later steps change the one and rename the other.
+   */
+  async protect(): Promise<Settings> {
+    const { release } = this.head;
+    const written = await runProtect(this.windlass, this.repository, this.stack);
+    const { safeUpdates = release.safeUpdates, [`databases.${release.database}`]: kind, ...others } = written;
+    const declaresDatabase = release.declaresDatabase || kind === 'postgres';
+    if (!safeUpdates || !declaresDatabase)
+      throw new Error(`protect has left the shop without a gate or a dump: ${JSON.stringify(written)}`);
+    this.#protection = others;
+    const settings = { declaresDatabase, safeUpdates: safeUpdates as Release['safeUpdates'] };
+    await this.commit({ ...release, ...settings }, 'Protect the data');
+    return written;
   }
 
   /** Returns the highest number that any commit has had. A revert takes no migration out of the database. */

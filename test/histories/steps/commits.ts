@@ -4,7 +4,9 @@ import { Violation } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { drawDefect, drawEdit, drawRelease, EDIT_KINDS, type EditKind } from '../model/edits.ts';
 import { dropsData } from '../model/project.ts';
+import { getService } from '../system/engine.ts';
 import { findCondition } from '../system/windlass.ts';
+import type { World } from '../system/world.ts';
 import { expectHead, type Model, push, requireSuccess, runCommand, type Scene, type Step } from './step.ts';
 
 const EDIT_WEIGHTS: Record<EditKind, number> = { edit: 12, rename: 4, move: 4, add: 3, remove: 3 };
@@ -18,16 +20,28 @@ const isHeld = (model: Model): boolean => !isReady(model) && !isBroken(model);
 const pushAnyEdit = (scene: Scene, choices: Choices): Promise<void> =>
   push(scene, drawEdit(scene.world.head.project, choices.pick(EDIT_KINDS), choices));
 
-/** Waits until the defect shows. A start that never ends is no failure before the timeout, but is not Ready either. */
+/** Whether the gate's copy of a service has the healthcheck that never passes, and is waiting for it. */
+async function hangsInRehearsal({ engine, name }: World, service: string): Promise<boolean> {
+  const copy = (await engine.listContainers(`${name}-drill`)).find((container) => getService(container) === service);
+  if (!copy?.Status.includes('starting')) return false;
+  const { body } = await engine.call('GET', `/containers/${copy.Id}/json`);
+  return JSON.parse(body.toString()).Config?.Healthcheck.Test.includes('false') ?? false;
+}
+
+/**
+ * Waits until the defect shows. A start that never ends, in the stack or in the gate's copy of it, is no failure before
+ * the timeout, but is not Ready either.
+ */
 async function expectFailure({ model, world, judge }: Scene): Promise<void> {
   const { commit, project } = world.head;
   const { kind, service } = project.defect!;
   const { name } = project.services.find(({ id }) => id === service)!;
   model.phase = 'broken';
-  await judge.waitForStatus('G6', `the defect "${kind}" is reported`, async (status) => {
+  await judge.waitForUpdate('G6', `the defect "${kind}" is reported`, async (status) => {
     const ready = findCondition(status, 'Ready');
     if (ready?.revision === commit && ready.status === 'False') return true;
     if (kind !== 'endless start' || ready?.status === 'True') return false;
+    if (world.protection && (await hangsInRehearsal(world, name))) return true;
     const containers = await world.listContainers();
     return containers.some(({ Names, Status }) => Names[0]!.includes(`-${name}-`) && Status.includes('starting'));
   });
@@ -73,6 +87,7 @@ export const COMMIT_STEPS: readonly Step[] = [
       }
       await push(scene, drawDefect(project, choices));
       await expectFailure(scene);
+      if (await scene.judge.checkHeldByGate()) scene.note('held by the gate');
     },
   },
   {

@@ -51,6 +51,14 @@ export async function expectHead(scene: Scene, circumstances: Circumstances = {}
   model.phase = 'ready';
 }
 
+/** Commits the settings of `protect`, which must leave every container as it is. */
+export async function protect({ world, judge, note }: Scene): Promise<void> {
+  await world.protect();
+  note(`protect sets ${Object.keys(world.protection!).join(', ')}`);
+  await judge.waitForHead();
+  await judge.check(world.head);
+}
+
 /** Runs a command on the controller's host, and repeats it while the controller has locked the stack. */
 export function runCommand({ windlass }: Pick<World, 'windlass'>, ...args: readonly string[]): Promise<Output> {
   return waitFor('G5', `windlass ${args[0]} gets the stack's lock`, async () => {

@@ -83,6 +83,11 @@ export class Windlass {
     return tryRun([...COMMAND, ...args], this.#folder);
   }
 
+  /** Runs a command in a clone on the controller's host, and throws if it fails. */
+  runOnHostIn(clone: string, ...args: readonly string[]): Promise<string> {
+    return run([...COMMAND, ...args, '--config', join(this.#folder, 'windlass.yaml')], clone);
+  }
+
   /** Runs a command in a clone, and throws if it fails. */
   runIn(clone: string, ...args: readonly string[]): Promise<string> {
     return run([...COMMAND, ...args], clone, { WINDLASS_STATE: join(this.#folder, 'state-of-clone') });

@@ -7,6 +7,7 @@ import { type HostSet, startHosts } from '../../hosts/host-set.ts';
 import type { Project } from '../model/project.ts';
 import { IMAGES, PROFILE, renderCompose, renderSettings, type Site } from '../model/render.ts';
 import { type Container, Engine } from './engine.ts';
+import { addSettings, runProtect, type Settings } from './protection.ts';
 import { Repository } from './repository.ts';
 import { type StackStatus, Windlass } from './windlass.ts';
 
@@ -55,6 +56,8 @@ export class World {
   invocation: Invocation = { flags: [], variables: {}, files: {} };
   /** The settings of stack.yaml that say how the project was started. */
   declared: object = {};
+  /** What `protect` has written to stack.yaml, or null if it has not run. */
+  protection: Settings | null = null;
   #hosts: HostSet | null = null;
 
   get stack(): string {
@@ -105,7 +108,14 @@ export class World {
 
   async commit(project: Project, message: string): Promise<void> {
     const files = { ...renderCompose(project, this.site), ...renderSettings(project, this.site, this.declared) };
+    if (this.protection) files['stack.yaml'] = addSettings(files['stack.yaml'] as string, this.protection);
     this.versions.push({ commit: await this.repository.commit(files, message), project });
+  }
+
+  /** Runs `protect`, and commits its settings. All later commits keep them. */
+  async protect(): Promise<void> {
+    this.protection = await runProtect(this.windlass, this.repository, this.site.folder);
+    await this.commit(this.head.project, 'Protect the data');
   }
 
   /** Records a commit that a command made, and that leaves the project as it was. */
