@@ -1,22 +1,24 @@
 // Archives of a stack that takes its values and data from the host, on the real engine.
+import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { DependencyOptions } from '../../src/bootstrap/options.ts';
-import { listManifestBlobs } from '../../src/core/archive/manifest.ts';
+import { findResticLocation, listManifestBlobs } from '../../src/core/archive/manifest.ts';
 import { readArchive, readArchiveBlob } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
+import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-sealed';
 const { signal } = new AbortController();
-const fleet = new Fleet();
+const fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
 const overlay = join(fleet.dir, 'overlay');
 const opened: OpenDependencies[] = [];
 const ARCHIVED = 'fleet-old private-a-old private-b-old private-c-old private-d-old private-d-old rows-old';
@@ -48,7 +50,7 @@ async function open(options: Partial<DependencyOptions>): Promise<OperationConte
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
   const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
   opened.push(deps);
-  return new OperationContext(deps);
+  return createAppContext(deps);
 }
 
 async function runCli(...args: string[]): Promise<void> {
@@ -66,15 +68,23 @@ async function restoreAs(target: string, context = ctx): Promise<void> {
   });
 }
 
+/** Returns a tar of all that a snapshot holds. `backups extract` would add the sealed files in plaintext. */
+function dumpSnapshot(snapshot: string): Buffer {
+  const repository = ['--repo', join(fleet.state, 'archives/restic-nodes/local'), '--insecure-no-password'];
+  return execFileSync('restic', [...repository, '--no-cache', '--no-lock', 'dump', snapshot, '/']);
+}
+
 async function expectSealed(id: string): Promise<void> {
   const archives = ctx.deps.archives!;
   const read = await readArchive(archives, id);
   let content = JSON.stringify(read.manifest);
   for (const { digest, sizeBytes } of listManifestBlobs(read)) {
-    const bytes = await readArchiveBlob(archives.store, digest, sizeBytes);
-    content += read.manifest.payloads.some(({ blob }) => blob.digest === digest) ? zstdDecompressSync(bytes) : bytes;
+    const location = findResticLocation(read, digest);
+    content += location ? dumpSnapshot(location.snapshot) : await readArchiveBlob(archives.store, digest, sizeBytes);
   }
-  expect([content.includes('rows-old'), content.includes('private-')]).toEqual([true, false]);
+  expect(read.manifest.payloads.filter(({ restic }) => !restic)).toEqual([]);
+  expect(content).toContain('rows-old');
+  expect(content).not.toContain('private-');
   expect(read.manifest.notCaptured).toEqual([]);
 }
 
@@ -173,7 +183,7 @@ it('restores on a machine that has only the archive and the age key', async () =
   mkdirSync(stateDir);
   copyFileSync(join(fleet.state, 'age.key'), join(stateDir, 'age.key'));
   const { deps } = await open({ stateDir });
-  const bare = new OperationContext({ ...deps, source: opened.at(-1)!.source, archives: ctx.deps.archives });
+  const bare = createAppContext({ ...deps, source: opened.at(-1)!.source, archives: ctx.deps.archives });
   await restoreAs(`${STACK}-bare`, bare);
   expect(readValues(`${STACK}-bare`)).toBe(ARCHIVED);
   expect(statSync(join(stateDir, 'stacks', `${STACK}-bare`)).mode & 0o777).toBe(0o700);

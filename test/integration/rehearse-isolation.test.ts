@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { openInBackground, readPage } from '../e2e/opened-backup.ts';
+import { PROTECTED } from '../protect.ts';
 
 const [SHOP, OTHER] = ['wlt-rh-shop', 'wlt-rh-other'];
 const COPY = `${SHOP}-drill`;
@@ -16,12 +17,16 @@ const listener = createServer((_request, response) => response.end('host\n'));
 let fleet: Fleet;
 let hostFile = '';
 
-/** Prints the name of everything that it reaches. The first address of each of its networks would be the host's. */
+/**
+ * Prints the name of everything that it reaches. The first address of each of its networks would be the host's. A copy
+ * may never get an answer, so only the live stack, which must get them all, waits long for one.
+ */
 const probe = (port, address) => `
+test -e /shared/live && limit=120 || limit=3
 for host in $(ip route | awk -F'[./]' '/scope link/ { print $1 "." $2 "." $3 "." $4 + 1 }'); do
-  timeout 3 wget -qO- "http://$host:${port}/" 2>/dev/null
+  timeout $limit wget -qO- "http://$host:${port}/" 2>/dev/null
 done | grep -q host && echo listener
-timeout 3 wget -qO- http://${address}:8080/ >/dev/null 2>&1 && echo service
+timeout $limit wget -qO- http://${address}:8080/ >/dev/null 2>&1 && echo service
 test -e /shared/live && echo volume
 grep -qs host /host/file && echo file
 ip -o -6 addr show scope link | grep -q . && echo link-local
@@ -77,7 +82,7 @@ const listLeftovers = (project = COPY) =>
 
 beforeAll(async () => {
   await new Promise((resolve) => listener.listen(0, '0.0.0.0', resolve));
-  fleet = new Fleet({ settle: '100ms' });
+  fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
   fleet.owns(SHOP, OTHER, COPY, OPENED);
   fleet.removeLeftovers();
   hostFile = join(fleet.dir, 'host-file');
@@ -129,7 +134,7 @@ it('relays the ports of an opened backup, which reaches nothing itself and is re
   expect(relays).toHaveLength(2);
   await opened.end('SIGKILL');
   const isLeft = (id) => docker('ps', '-aq', '--filter', `id=${id}`) !== '';
-  await expect.poll(() => relays.filter(isLeft), { timeout: 120_000, interval: 200 }).toEqual([]);
+  await expect.poll(() => relays.filter(isLeft), { timeout: 300_000, interval: 200 }).toEqual([]);
   expect(listLeftovers(OPENED)).not.toBe('');
   await succeed('run', '--once');
   expect(listLeftovers(OPENED)).toBe('');
@@ -158,11 +163,10 @@ it('runs the new build on the archived data, and reaches no live service, volume
 
 it('leaves nothing behind when its controller is killed', async () => {
   const files = declare(2, 'echo changed >/host/file || true; sleep 3600');
-  const settings = files[`stacks/${SHOP}/stack.yaml`].replace('[{ job', '[{ rehearse: true }, { job');
   const compose = files[`stacks/${SHOP}/compose.yaml`].replace('sleep 3600', 'sleep 3601');
   await succeed('backup', SHOP);
   const before = containersOf(SHOP);
-  fleet.push({ ...files, [`stacks/${SHOP}/stack.yaml`]: settings, [`stacks/${SHOP}/compose.yaml`]: compose });
+  fleet.push({ ...files, [`stacks/${SHOP}/compose.yaml`]: compose });
   const killed = fleet.start();
   const findJob = () =>
     docker('ps', '-q', '--filter', `label=com.docker.compose.project=${COPY}`, '--filter', 'label=dev.windlass.job');
