@@ -1,16 +1,24 @@
-// Takes the shop from PostgreSQL 15 to 18 by a signed request, while a client writes and the controller is killed.
+// Takes the shop from PostgreSQL 15 to 18 by a signed request after `windlass protect`, while a client writes and the
+// controller is killed.
 import { execFile, execFileSync } from 'node:child_process';
-import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
+import { PROTECTED } from '../protect.ts';
 import { Shop } from '../shop/shop.ts';
 import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
 import { CONTINUING, RETURNING } from './upgrade/kill-points.ts';
 
 const KILLER = join(import.meta.dirname, 'upgrade/kill-at-point.ts');
+const WITHOUT_GATE = 'apiVersion: windlass/v1\nkind: Stack\ndatabases: { db: postgres }\n';
+
+/** Ignores the hours of the schedules, which `PROTECTED` moves. */
+const readSettings = (path: string): unknown =>
+  parse(readFileSync(path, 'utf8').replace(/(schedule: \d+) \d+/g, '$1 0'));
 
 it('ends in the old or the new version after each kill, with every acknowledged order', async () => {
   await ensurePostgresImages();
@@ -38,7 +46,7 @@ it('ends in the old or the new version after each kill, with every acknowledged 
     sign('request', 'upgrade', shop.name, '--id', id, '--yes', ...flags);
   const flags = ['--source', fleet.bare, '--state', fleet.state, '--overlay', overlay, '--settle', '300ms'];
   const pass = (point = '') =>
-    run(['--import', KILLER, PROGRAM, 'run', '--once', ...flags], fleet.dir, { KILL_AT: point });
+    run(['--import', KILLER, PROGRAM, 'run', '--once', ...flags], fleet.dir, { KILL_AT: point, KILL_STACK: shop.name });
   async function killAt(point: string): Promise<void> {
     const { ending, out, err } = await pass(point);
     expect(ending, `${point}\n${out}${err}`).toBe('SIGKILL');
@@ -71,36 +79,56 @@ it('ends in the old or the new version after each kill, with every acknowledged 
   writeFileSync(join(fleet.dir, 'windlass.yaml'), `apiVersion: windlass/v1\nkind: Controller\n${anchor}`);
   expect(await pass()).toMatchObject({ ending: 0 });
   await expectWhole(15);
-  shop.client.start();
 
-  fleet.push(
-    shop.render({
+  // The other tests get their settings from `PROTECTED`, which must write what the command writes.
+  const proposed = join(fleet.dir, 'proposed');
+  cpSync(fleet.clone, proposed, { recursive: true });
+  PROTECTED.write(proposed);
+  const config = join(fleet.dir, 'windlass.yaml');
+  const protect = await run([PROGRAM, 'protect', '--yes', '--config', config, ...flags], fleet.clone);
+  expect(protect.ending, protect.out + protect.err).toBe(0);
+  for (const path of ['fleet.yaml', `${shop.name}/stack.yaml`])
+    expect(readSettings(join(proposed, path))).toEqual(readSettings(join(fleet.clone, path)));
+  fleet.push({});
+  expect(await pass()).toMatchObject({ ending: 0 });
+  shop.client.start(1_500);
+
+  const stackFile = `${shop.name}/stack.yaml`;
+  const withGate = readFileSync(join(fleet.clone, stackFile), 'utf8');
+  function pushNewVersion(stack: string): void {
+    const release = shop.render({
       postgresImage: `${POSTGRES}:18`,
-      settings: { databases: { db: 'postgres' } },
       edit: ({ services }) => (services.db.volumes = ['./data/postgres:/var/lib/postgresql']),
-    }),
-  );
-  for (const [index, point] of sweep(Object.keys(RETURNING), ['replaying']).entries()) {
+    });
+    fleet.git(fleet.clone, 'pull', '-q', 'origin', 'main');
+    fleet.push({ ...release, [stackFile]: stack });
+  }
+  for (const [index, point] of (IS_FULL_SWEEP ? Object.keys(RETURNING) : []).entries()) {
+    // Each gated try rehearses the whole upgrade first, so only the last one has the gate.
+    pushNewVersion(point === 'replaying' ? withGate : WITHOUT_GATE);
     await request(`cut-${index}`, '--safety', 'none');
     await killAt(point);
-    if (IS_FULL_SWEEP) await killAt('rolling back');
+    await killAt('rolling back');
     const { out, err } = await pass();
     expect(out + err).toContain(`request cut-${index} failed`);
     await expectWhole(15);
   }
 
+  pushNewVersion(withGate);
   await request('whole');
   for (const point of sweep(Object.keys(CONTINUING), ['old files moved'])) await killAt(point);
   const { ending, out, err } = await pass();
   expect(out + err).toContain('request whole succeeded');
   expect(ending, out + err).toBe(0);
   await expectWhole(18);
+  const runs = JSON.parse((await fleet.query('history', shop.name, '-o', 'json')).out);
+  expect(runs).toContainEqual(expect.objectContaining({ operation: 'rehearsal', outcome: 'succeeded' }));
   expect(readFileSync(join(shop.databaseFolder, '18/docker/PG_VERSION'), 'utf8')).toBe('18\n');
   const retained = globSync(join(fleet.state, 'stacks', shop.name, '*/generation-*/db/PG_VERSION'));
   expect(retained.map((path) => readFileSync(path, 'utf8'))).toEqual(['15\n']);
 
   // The revert also drops the declaration of the database.
   fleet.git(fleet.clone, 'pull', '-q', 'origin', 'main');
-  fleet.push({ ...old, [`${shop.name}/stack.yaml`]: null });
+  fleet.push({ ...old, [stackFile]: null });
   expect((await fleet.query('plan', '-o', 'json')).out).toContain('UPGRADE_REQUIRED');
 }, 3_000_000);

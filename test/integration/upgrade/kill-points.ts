@@ -16,10 +16,14 @@ export const RETURNING = {
   replaying: ({ items }) => items['rows'],
 } satisfies Record<string, Point>;
 
+/** The rehearsal has begun to restore its copy. No state of the upgrade itself shows that. */
+export const REHEARSING = 'rehearsing';
+
 /** After these it continues, so one upgrade can meet them all, in this order. */
 export const CONTINUING = {
   begun: ({ phase }) => phase === 'begun',
   'backed up': ({ safetyArchive }) => safetyArchive,
+  [REHEARSING]: () => false,
   'new server running': ({ liveUses }) => liveUses,
   'rows verified': ({ phase }) => phase === 'booted',
   'moving the old files': atMove(0, 'renaming'),
