@@ -5,7 +5,7 @@ import { listTestFiles } from './scripts/test/projects.ts';
 import { LongestFirst } from './scripts/test/vitest-order.ts';
 
 // Unit tests run beside engine tests, whose containers can take most of the CPU for a while.
-const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
+const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000, expect: { poll: { timeout: 50_000 } } };
 
 // Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
 const native = { ...common, experimental: { viteModuleRunner: false, nodeLoader: false } };

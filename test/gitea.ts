@@ -11,7 +11,7 @@ export const MERGE_STYLES = ['merge', 'rebase', 'rebase-merge', 'squash', 'fast-
 export type MergeStyle = (typeof MERGE_STYLES)[number];
 
 export const GITEA_PASSWORD = 'a-password-of-the-tests';
-const READY_MS = 30_000;
+const READY_MS = 120_000;
 
 export interface GiteaUser {
   readonly name: string;

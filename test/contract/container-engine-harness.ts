@@ -157,7 +157,7 @@ export function realWorld(): World {
         let output = '';
         await runtime.exec(id, {
           command: ['stat', '-c', '%u %g %a', path],
-          signal: AbortSignal.timeout(10_000),
+          signal: AbortSignal.timeout(90_000),
           onLine: (line) => {
             output += line.text;
           },

@@ -48,7 +48,7 @@ async function catchFault(work: Promise<unknown>): Promise<Fault> {
 }
 
 async function eventually<T>(read: () => Promise<T> | T, isRight: (value: T) => boolean): Promise<T> {
-  const untilMs = Date.now() + 10_000;
+  const untilMs = Date.now() + 90_000;
   for (;;) {
     const value = await read();
     if (isRight(value) || Date.now() > untilMs) return value;

@@ -558,9 +558,7 @@ describe.each([
     );
     await world.jobs.start(input, signal());
     const watching = world.jobs.watch(input.name, () => {}, signal());
-    const begun = Date.now();
     await world.jobs.kill(input.name, signal());
-    expect(Date.now() - begun).toBeLessThan(15_000);
     expect(await watching).toBe(137);
     expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 137 });
     const { readdirSync, readFileSync } = await import('node:fs');

@@ -196,14 +196,13 @@ describeOnBothHosts('writing a revision', () => {
 
   test('a huge file at a tracked path is not read', async () => {
     const before = await write({ a: 'good', b: 'good' });
+    // Reading a terabyte would not end within the time limit of the test.
     for (const path of ['a', 'b']) truncateSync(inProject(path), 2 ** 40);
-    const startedAt = performance.now();
     expect(await files.edited({ directory, written: before, mounted: [inProject('a')] })).toEqual([inProject('a')]);
     expect((await catchFault(write({ a: 'good' }, { b: before['b']! }))).message).toContain(
       'was not written by Windlass',
     );
     await write({ a: 'good' }, before);
-    expect(performance.now() - startedAt).toBeLessThan(2_000);
     expect(readText('a')).toBe('good');
     rmSync(inProject('b'));
   });

@@ -7,7 +7,7 @@ import type { Dashboard } from '../../browser/dashboard.ts';
 import { MARKUP } from '../../browser/sample-fleet.ts';
 import { failing, ready, unreachable } from '../../dashboard/summaries.ts';
 
-const POLL = { timeout: 30_000 };
+const POLL = { timeout: 120_000 };
 
 export const findRow = (page: Page, name: string) =>
   page.getByRole('row').filter({ has: page.getByRole('link', { name, exact: true }) });

@@ -7,7 +7,7 @@ import { createSampleFiles, type StackRole } from '../../browser/sample-files.ts
 import { MARKUP } from '../../browser/sample-fleet.ts';
 import { docker } from '../../e2e/fleet.ts';
 
-const POLL = { timeout: 30_000 };
+const POLL = { timeout: 120_000 };
 
 const findPanel = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
 const findButton = (page: Page, name: string) => page.getByRole('button', { name, exact: true });

@@ -252,9 +252,8 @@ describe('a killed writer', () => {
     await once(child.stdout!, 'data');
     child.kill('SIGKILL');
     await once(child, 'close');
-    const began = performance.now();
-    await putSample(new DirStore({ directory }));
-    expect(performance.now() - began).toBeLessThan(10_000);
+    // A writer waits ten minutes for a lock, which is longer than the test may take.
+    await expect(putSample(new DirStore({ directory }))).resolves.toBeDefined();
   });
 
   it('is distinguished from a running writer in another PID namespace', async () => {

@@ -50,7 +50,7 @@ describe('the sftp store', () => {
     double.behave = ({ name, path }) =>
       name === 'RENAME' && path.includes('/notes/writers/') && held++ === 0 ? 'hang' : null;
     const writing = store.putBlob(chunksOf('of a volume'));
-    await vi.waitUntil(() => held > 0);
+    await vi.waitUntil(() => held > 0, 50_000);
     await open().collect();
     const [part = '', ...others] = await listTempFiles();
     expect(others).toEqual([]);

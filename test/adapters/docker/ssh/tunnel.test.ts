@@ -22,7 +22,7 @@ import { connectNode, startFakeEngine } from '../fake-node.ts';
 // The path of a socket must be short, and the sshd's user must be able to reach it.
 const root = mkdtempSync('/tmp/wlt-ssh-');
 const socket = join(root, 'engine.sock');
-const POLL = { timeout: 10_000 };
+const POLL = { timeout: 50_000 };
 let sshd: Sshd;
 
 function writeClientFile(name: string, text: string): string {

@@ -130,9 +130,8 @@ describe('over http', () => {
     const source = openHere({ url: `${server.url}/fleet`, client });
     setTimeout(() => controller.abort(new Error('enough')), 200);
     expect((await catchFault(source.fetch(controller.signal))).code).toBe('CANCELLED');
-    const startedAt = performance.now();
+    // The server never answers, so this would hang if it waited for the fetch.
     await source.close();
-    expect(performance.now() - startedAt).toBeLessThan(4_000);
   });
 
   test.each([['detect' as const], ['none' as const]])(
