@@ -4,6 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFile
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
+import { PROTECTED_WITHOUT_RESTIC } from '../protect.ts';
 import { docker, Fleet, inspect } from './fleet.ts';
 
 const PG = 'wlt-bk-pg';
@@ -61,7 +62,7 @@ function extractPayload(blob: string): string {
 }
 
 beforeAll(async () => {
-  fleet = new Fleet();
+  fleet = new Fleet({ settings: PROTECTED_WITHOUT_RESTIC });
   otherHost = new Fleet();
   fleet.owns(PG, FRESH, REDIS, FILES);
   fleet.removeLeftovers();

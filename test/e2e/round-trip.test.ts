@@ -16,6 +16,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { PROGRAM } from '../program.ts';
+import { PROTECTED_WITHOUT_RESTIC } from '../protect.ts';
 import { containersOf, docker, inspect, sleep, until } from './fleet.ts';
 
 const DB = 'wlt-rt-db';
@@ -274,6 +275,9 @@ beforeAll(async () => {
   people.sh('git', 'init', '-q', '--bare', '-b', 'main', bare);
   people.git('remote', 'add', 'origin', bare);
   for (const [path, text] of Object.entries(FILES)) people.commitFile(path, text);
+  PROTECTED_WITHOUT_RESTIC.write(people.fleet);
+  people.git('add', '--all');
+  people.git('commit', '-q', '--no-gpg-sign', '-m', 'Protect the data');
   const admins = ['anna', 'bert', 'cleo'].flatMap((admin) => ['--admin', `${admin}=${people.file(`${admin}.pub`)}`]);
   people.signAs('anna');
   const result = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);
