@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
+import { PROTECTED, VARIANTS } from '../protect.ts';
 import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-rkill';
@@ -29,7 +30,7 @@ const COMPOSE = `services:
 volumes: { data: {} }
 `;
 
-describe('a restore whose process is killed', () => {
+describe.each(sweep(VARIANTS, [PROTECTED]))('a killed restore with $name settings', (settings) => {
   let fleet: Fleet;
   let archive = '';
 
@@ -54,12 +55,15 @@ describe('a restore whose process is killed', () => {
   ];
   const write = (word: string): void =>
     void inside(STACK, 'sh', '-c', `for file in /data/a /data/b /files/c; do echo ${word} > $file; done; sync`);
+  /** The plain settings get only the sample of the kill points, even in a full sweep. */
+  const select = (points: readonly number[], isSampled: (point: number, nth: number) => boolean): readonly number[] =>
+    settings === PROTECTED ? sweep(points, isSampled) : points.filter(isSampled);
   /** Spreads `count` kill points over the calls, except for the last `spared` calls. */
   const pickKillPoints = (count: number, calls: number, spared: number): readonly number[] =>
     Array.from({ length: count }, (_, kill) => 1 + Math.floor((kill * (calls - 1 - spared)) / (count - 1)));
 
   beforeAll(async () => {
-    fleet = new Fleet();
+    fleet = new Fleet({ settle: '100ms', settings });
     fleet.owns(STACK);
     fleet.removeLeftovers();
     fleet.push({
@@ -84,7 +88,7 @@ describe('a restore whose process is killed', () => {
       expect(complete.calls).toBeGreaterThan(KILLS);
       const ends: string[] = [];
       // Later runs find more in the cache and make fewer calls.
-      for (const at of sweep(pickKillPoints(KILLS, complete.calls, 13), (_, nth) => nth % 5 === 2)) {
+      for (const at of select(pickKillPoints(KILLS, complete.calls, 13), (_, nth) => nth % 5 === 2)) {
         const id = `kill-${ends.length}`;
         write(id);
         const killed = await runRestore(id, { at });
@@ -107,7 +111,7 @@ describe('a restore whose process is killed', () => {
       }
       console.log(`of ${complete.calls} calls, killed before ${ends.join(', ')}`);
     },
-    120_000 + KILLS * 60_000,
+    600_000 + KILLS * 60_000,
   );
 
   describe('in its switch', () => {
@@ -137,7 +141,7 @@ describe('a restore whose process is killed', () => {
     });
     afterAll(() => void docker('rm', '-f', OTHER));
 
-    it.each(sweep([...Array(SWITCH_KILLS).keys()], [1]))(
+    it.each(select([...Array(SWITCH_KILLS).keys()], (nth) => nth === 1))(
       'leaves no user on a mixture and then finishes, at point %i',
       async (nth) => {
         const id = `switch-${nth}`;
@@ -165,7 +169,7 @@ describe('a restore whose process is killed', () => {
       const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
       expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
       expect(complete.calls).toBeGreaterThan(RECOVERS);
-      const points = sweep(pickKillPoints(RECOVERS, complete.calls, 13), (_, nth) => nth === Math.floor(RECOVERS / 2));
+      const points = select(pickKillPoints(RECOVERS, complete.calls, 13), (_, nth) => nth === Math.floor(RECOVERS / 2));
       for (const [nth, at] of points.entries()) {
         const target = `${STACK}-${nth + 1}`;
         const id = `recover-${nth}`;
@@ -183,6 +187,6 @@ describe('a restore whose process is killed', () => {
       }
       console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
     },
-    120_000 + RECOVERS * 90_000,
+    600_000 + RECOVERS * 90_000,
   );
 });

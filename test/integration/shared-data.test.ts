@@ -6,18 +6,20 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { describeRequestSharing, listRequestDiscards } from '../../src/operations/requests/request-discards.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { planRecover } from '../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../src/operations/restore/recover/recover.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
+import { createAppContext } from './app-context.ts';
 
 const [CLOUD, VIEWER] = ['wlt-sharing-cloud', 'wlt-sharing-viewer'];
 const { signal } = new AbortController();
 const options = { signal, backup: () => Promise.reject(new Error('no safety archive')) };
-const fleet = new Fleet();
+const fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
 const host = join(fleet.dir, 'srv');
 
 /** By its path in the viewer, what the cloud writes: a folder behind a link, one inside a library, and a volume. */
@@ -86,7 +88,7 @@ beforeAll(async () => {
   const { code, out, err } = await fleet.windlass('apply', '--yes');
   expect(code, out + err).toBe(0);
   deps = await open(fleet.state);
-  ctx = new OperationContext(deps);
+  ctx = createAppContext(deps);
   for (const [name, stack] of [
     ['oldViewer', VIEWER],
     ['cloud', CLOUD],

@@ -6,17 +6,19 @@ import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it, vi } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
-import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 import { findServerProgram, pathOf } from '../servers.ts';
+import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-sops';
 const sops = pathOf(findServerProgram('sops'));
 const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
-const fleet = new Fleet();
+const fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
+fleet.owns(`${STACK}-drill`);
 const overlay = join(fleet.dir, 'overlay');
 const COMMON = 'image: "windlass-test/busybox:1", command: sleep 1d, stop_grace_period: 0s, network_mode: none';
 const COMPOSE = `x-common: &common { ${COMMON}, user: "1234" }
@@ -112,12 +114,12 @@ it('updates the file inside a running container, and rolls back', async () => {
 
 it('restores from an archive that holds only ciphertext', async () => {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const deps = await openDependencies({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
+  const deps = await openDependencies({ stateDir: fleet.state, source, overlay, settleMs: 100, settleSamples: 2 });
   const { signal } = new AbortController();
   const target = `${STACK}-copy`;
   fleet.owns(target);
   try {
-    const ctx = new OperationContext(deps);
+    const ctx = createAppContext(deps);
     await deps.source.fetch();
     const { archive } = await backup(ctx, STACK, { signal });
     const result = await planRestore(ctx, { stack: STACK, archive, target }, signal);
