@@ -27,6 +27,7 @@ function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgra
   const service = project.services[upgrade.service] ?? {};
   const [data, { mount: target }] =
     role === 'old' ? [upgrade.source, upgrade.oldLayout] : [upgrade.target.staged, upgrade.newLayout];
+  if (role === 'new') unmountOldVolume(project, upgrade, target);
   mountData(project, upgrade.service, { data, target });
   service.volumes = (service.volumes ?? []).map((mount) => {
     // With a private SELinux label, a second container would take the mount from the first.
@@ -37,6 +38,22 @@ function mountUpgradeData(project: Draft<ComposeProject>, upgrade: DatabaseUpgra
       ? { type: 'tmpfs', target: mount.target, tmpfs: { mode: 0o1777 } }
       : { ...mount, read_only: true };
   });
+}
+
+/**
+ * The new version's definition may still mount the old server's volume, as a rehearsal's copy does with an anonymous
+ * one. The new server would then be stopped with the other users of that volume, before the dump is replayed.
+ */
+function unmountOldVolume(
+  project: Draft<ComposeProject>,
+  { service, source }: DatabaseUpgrade,
+  dataMount: string,
+): void {
+  const definition = project.services[service];
+  if (!definition?.volumes || source.kind !== 'volume') return;
+  definition.volumes = definition.volumes.filter(
+    (mount) => mount.target === dataMount || project.volumes?.[mount.source ?? '']?.name !== source.name,
+  );
 }
 
 const normalizeRunPath = (path: string): string => posix.resolve(path).replace(/^\/var(?=\/run(?:\/|$))/, '');
