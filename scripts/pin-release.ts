@@ -12,6 +12,7 @@ import { startHosts } from '../test/hosts/host-set.ts';
 import { ensurePostgresImages } from '../test/integration/app-images/postgres-images.ts';
 import { startTestProvider } from '../test/server/test-provider.ts';
 import { computeDigests } from './pin-release/digests.ts';
+import { recordEncryptedMainStore } from './pin-release/encrypted-main-store.ts';
 import {
   API_TOKEN,
   commit,
@@ -25,6 +26,7 @@ import {
   PLAIN_COMPOSE,
   ROOT,
   removeStacks,
+  retireResticRepository,
   scheduledJob,
 } from './pin-release/installation.ts';
 import { signIn } from './pin-release/sign-ins.ts';
@@ -64,6 +66,11 @@ async function deployAndBackUp(): Promise<Archives> {
   const archives: Record<string, string> = {};
   for (const name of ['shop', 'cache', 'edge@attic', 'notes', 'site', 'wiki', 'photos', 'db', 'jobs'])
     archives[`pin-${name}`] = await windlass('backup', `pin-${name}`);
+  retireResticRepository();
+  await writeNote('pin-library', 'archived on the controller');
+  await hosts.attic.docker('exec', 'pin-album-web-1', 'sh', '-c', 'printf "archived in the attic" > /data/note');
+  for (const stack of ['pin-library', 'pin-album@attic']) archives[stack] = await windlass('backup', stack);
+  await windlass('backups', 'export', archives['pin-library']!, join(target, 'pin-library.bak'));
   await windlass('backups', 'drill', 'pin-jobs');
   await windlass('backups', 'replicate');
   await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
@@ -189,6 +196,8 @@ async function recordCommands(archives: Archives): Promise<void> {
     'backups-show-overlay': ['backups', 'show', archives['pin-notes']!],
     'backups-show-packed': ['backups', 'show', archives['pin-site']!],
     'backups-show-restic': ['backups', 'show', archives['pin-photos']!],
+    'backups-show-restic-local': ['backups', 'show', archives['pin-library']!],
+    'backups-show-restic-node': ['backups', 'show', archives['pin-album@attic']!],
     'backups-show-dump': ['backups', 'show', archives['pin-db']!],
     requests: ['requests'],
     'request-upgrade': ['requests', 'postgres-18'],
@@ -222,6 +231,7 @@ const provider = cleanup.adopt(await startTestProvider(), ({ close }) => void cl
 let isReceiverUp = false;
 const receiver = cleanup.adopt(await startReceiver(() => isReceiverUp), ({ stop }) => void stop());
 
+await recordEncryptedMainStore(program, replica, target);
 await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url, issuer: provider.issuer });
 const archives = await deployAndBackUp();
 await renameVolume();

@@ -1,9 +1,9 @@
 // Sets up and removes the installation that a release is recorded in: a repository, a second node and a replica.
 import { execFile } from 'node:child_process';
-import { appendFileSync, cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { stringify } from 'yaml';
+import { parseDocument, stringify } from 'yaml';
 import { type SftpDouble, USER } from '../../test/adapters/archive/sftp/sftp-double.ts';
 import { KIT_PASSPHRASE } from '../../test/compat/release.ts';
 import type { Host } from '../../test/hosts/host.ts';
@@ -16,8 +16,9 @@ export const FLEET = join(ROOT, 'fleet');
 export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
 
 const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
-const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
-const LOCAL_STACKS = ['shop', 'paused', 'cache', 'site', 'notes', 'wiki', 'photos', 'db', 'jobs', 'held'];
+export const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
+export const RESTIC_BACKUP = 'backup: { restic: ["**"], quiesce: auto }\n';
+const LOCAL_STACKS = ['shop', 'paused', 'cache', 'site', 'notes', 'wiki', 'photos', 'db', 'jobs', 'held', 'library'];
 /** With more files than this, an archive packs them. */
 const MAX_UNPACKED_FILES = 256;
 
@@ -63,7 +64,7 @@ export async function exec(cwd: string, file: string, args: readonly string[], i
 
 export const git = (...args: string[]): Promise<string> => exec(FLEET, 'git', args);
 
-function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
+export function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text, { mode: 0o600 });
@@ -102,6 +103,10 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-jobs/stack.yaml': `${STACK}backup: { schedule: "0 3 * * *", drill: { schedule: "0 4 * * 0" } }\n`,
     'stacks/pin-jobs/cleanup.job.yaml': scheduledJob('* * * * *'),
     'stacks/pin-held/compose.yaml': PLAIN_COMPOSE,
+    'stacks/pin-library/compose.yaml': composeWithVolume('data'),
+    'stacks/pin-library/stack.yaml': `${STACK}${RESTIC_BACKUP}`,
+    'stacks/pin-album/compose.yaml': composeWithVolume('data'),
+    'stacks/pin-album/stack.yaml': `${STACK}node: attic\n${RESTIC_BACKUP}`,
     ...Object.fromEntries(pages),
   });
 }
@@ -148,6 +153,14 @@ export async function createInstallation(
   });
   const trust = await exec(FLEET, program, ['trust', 'init', '--admin', `admin=${join(ROOT, 'key.pub')}`]);
   appendFileSync(join(ROOT, 'windlass.yaml'), `${trust}\n`);
+}
+
+/** Sends later restic backups to the repositories inside the main store. */
+export function retireResticRepository(): void {
+  const path = join(ROOT, 'windlass.yaml');
+  const settings = parseDocument(readFileSync(path, 'utf8'));
+  settings.setIn(['archives', 'restic', 'retired'], true);
+  writeFileSync(path, String(settings));
 }
 
 export async function removeStacks(): Promise<void> {

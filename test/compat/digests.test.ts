@@ -13,7 +13,7 @@ import {
   type Restore,
   SECOND_FLEET,
 } from './digest-inputs.ts';
-import { FIRST_RELEASE, FOURTH_RELEASE, Installation, LATER_RELEASES } from './release.ts';
+import { FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, Installation, LATER_RELEASES } from './release.ts';
 
 const CURRENT = {
   DirStore,
@@ -60,7 +60,8 @@ describe.each([
   );
 });
 
-it('has the digests of release 8752a3cb for new stacks, which get the corrected templates of the bundled apps', async () => {
+it('has the digests of releases 8752a3cb and 4423572d for new stacks, which get the corrected templates of the bundled apps', async () => {
   const digests = await computeDeployDigests(CURRENT, SECOND_FLEET, (bundled) => bundled);
   expect(digests).toEqual(FOURTH_RELEASE.readJson('digests.json').correctedDeploy);
+  expect(digests).toEqual(FIFTH_RELEASE.readJson('digests.json').correctedDeploy);
 });

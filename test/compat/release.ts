@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
@@ -51,8 +52,9 @@ export const FIRST_RELEASE = new Release('0.1.0');
 export const SECOND_RELEASE = new Release('1b478c4c');
 export const THIRD_RELEASE = new Release('3e1ec3ae');
 export const FOURTH_RELEASE = new Release('8752a3cb');
+export const FIFTH_RELEASE = new Release('4423572d');
 /** These have nodes, an overlay, an encrypted replica, notifications and the API. */
-export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
+export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 export const KIT_PASSPHRASE = 'the passphrase of the pinned kit';
 /** These goldens need Compose and an engine, so test/e2e compares them. */
@@ -66,6 +68,7 @@ export class Installation {
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-release-')));
   readonly #release: Release;
   readonly #cleanup = new AsyncDisposableStack();
+  #server: SftpDouble | null = null;
   /** The notifications that the installation's webhook has received. */
   messages: readonly Record<string, unknown>[] = [];
 
@@ -86,10 +89,27 @@ export class Installation {
     return installation;
   }
 
+  /** Unpacks the release's second controller, whose main store is encrypted and whose replica `disk` is a plain folder. */
+  static async unpackWithEncryptedMainStore(release: Release): Promise<Installation> {
+    const installation = new Installation(release);
+    const server = installation.#cleanup.adopt(await SftpDouble.start(), (started) => started.stop());
+    extract(release.pathOf('encrypted-main-store.tar.gz'), installation.folder);
+    renameSync(installation.pathOf('main'), server.pathOf('main'));
+    writeFileSync(installation.pathOf('store-key'), server.clientKey, { mode: 0o600 });
+    const config = parse(readFileSync(installation.pathOf('windlass.yaml'), 'utf8'));
+    config.archives.url = `sftp://${USER}@127.0.0.1:${server.port}/main`;
+    config.archives.hostKey = server.fingerprint;
+    config.archives.replicas[0].directory = installation.pathOf('disk');
+    writeFileSync(installation.pathOf('windlass.yaml'), stringify(config));
+    installation.#server = server;
+    return installation;
+  }
+
   /** The recorded ports are gone. This serves the replica and the webhook anew, and leaves the node unreachable. */
   async #replaceServers(): Promise<void> {
     const replica = this.#cleanup.adopt(await SftpDouble.start(), (server) => server.stop());
     const receiver = this.#cleanup.adopt(await startReceiver(), ({ stop }) => void stop());
+    this.#server = replica;
     this.messages = receiver.messages;
     extract(this.#release.pathOf('encrypted-store.tar.gz'), replica.pathOf(''));
     writeFileSync(this.pathOf('replica-key'), replica.clientKey, { mode: 0o600 });
@@ -101,7 +121,10 @@ export class Installation {
     config.api.tokenFile = this.pathOf('api-token');
     if (config.api.oidc) config.api.oidc.clientSecretFile = this.pathOf('client-secret');
     if (config.archives.restic)
-      config.archives.restic = { repository: this.pathOf('restic'), passwordFile: this.pathOf('restic-password') };
+      Object.assign(config.archives.restic, {
+        repository: this.pathOf('restic'),
+        passwordFile: this.pathOf('restic-password'),
+      });
     config.sources[0].url = this.pathOf('fleet');
     Object.assign(config, { state: this.pathOf('state'), overlay: this.pathOf('overlay') });
     config.notify[0].url = receiver.url;
@@ -111,6 +134,12 @@ export class Installation {
 
   pathOf(file: string): string {
     return join(this.folder, file);
+  }
+
+  /** Returns where the installation's SFTP server keeps `file`. */
+  pathOnServer(file: string): string {
+    if (!this.#server) throw new Error(`release ${this.#release.name} has no SFTP store`);
+    return this.#server.pathOf(file);
   }
 
   /** Runs the current program at the time of the recording. */

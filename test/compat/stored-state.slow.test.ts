@@ -11,13 +11,23 @@ import { readRecord } from '../../src/bootstrap/settings/record.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
 import { listRehearsals } from '../../src/operations/rehearse/stored-results.ts';
 import { State } from '../../src/state/state.ts';
-import { ENGINE_GOLDENS, FOURTH_RELEASE, Installation, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from './release.ts';
+import {
+  ENGINE_GOLDENS,
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  Installation,
+  RELEASES,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from './release.ts';
 
 type Listed = { id: string; stack: string };
 
-/** Leaves out the archive that needs restic, which test/integration/released-restic.test.ts verifies. */
+/** test/integration/released-restic.test.ts verifies the archives of these stacks, which need restic. */
+const RESTIC_STACKS = ['pin-photos', 'pin-library', 'pin-album@attic'];
+
 const listIds = (archives: Listed[]): string[] =>
-  archives.flatMap(({ id, stack }) => (stack === 'pin-photos' ? [] : id));
+  archives.flatMap(({ id, stack }) => (RESTIC_STACKS.includes(stack) ? [] : id));
 
 describe.each(RELEASES)('the state directory of release $name', { timeout: 60_000 }, (release) => {
   let installation: Installation;
@@ -52,6 +62,7 @@ describe.each([
   { release: SECOND_RELEASE, versions: [4, 5] },
   { release: THIRD_RELEASE, versions: [6, 6] },
   { release: FOURTH_RELEASE, versions: [6, 6] },
+  { release: FIFTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
@@ -109,17 +120,17 @@ it('finds the rehearsal and the mounts that release 3e1ec3ae recorded', async ()
   });
 });
 
-describe('release 8752a3cb', { timeout: 60_000 }, () => {
+describe.each([FOURTH_RELEASE, FIFTH_RELEASE])('release $name', { timeout: 60_000 }, (release) => {
   it('has an archive of version 7, whose dump can be extracted', async () => {
-    await using installation = await Installation.unpack(FOURTH_RELEASE);
-    const { id, manifest } = FOURTH_RELEASE.readGolden('backups-show-dump').output;
+    await using installation = await Installation.unpack(release);
+    const { id, manifest } = release.readGolden('backups-show-dump').output;
     expect(manifest.version).toBe(7);
     await installation.run(['backups', 'extract', id, 'db.sql', '--to', 'rescued']);
     expect(readFileSync(installation.pathOf('rescued/db.sql'), 'utf8')).toContain('3\tarchived');
   });
 
   it('has a record of its settings, which names its windlass.yaml', async () => {
-    await using installation = await Installation.unpack(FOURTH_RELEASE);
+    await using installation = await Installation.unpack(release);
     const [stateDir, path] = [installation.pathOf('state'), installation.pathOf('state/settings.json')];
     const recorded = JSON.parse(readFileSync(path, 'utf8'));
     // The record counts only in the folder in which it was written.
