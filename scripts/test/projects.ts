@@ -26,7 +26,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'backup'].map((name) => `test/e2e/${name}.test.ts`);
 
 /**
- * The longest files of the other suites. Only the release suite runs them, so that CI takes under an hour on a slow
+ * The longest files of the other suites. Only the release suite runs them, so that CI takes under 65 minutes on a slow
  * machine.
  */
 const LONGEST: readonly string[] = [

@@ -112,7 +112,8 @@ async function bundle(folder) {
     chmodSync(unfinished, 0o755);
     if ((await run('node', ['scripts/build/bundle.mjs', unfinished])) !== 0)
       return log('the program could not be bundled: the suites start it from the sources');
-    renameSync(unfinished, to);
+    // Another run that shares the folder may have finished first.
+    if (!existsSync(to)) renameSync(unfinished, to);
   }
   process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
 }

@@ -3,9 +3,11 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** What the tools write, and the times, which only order the files. */
-const GENERATED =
-  /^(?:\.git|\.vitest|\.windlass|coverage|dist|node_modules|[^/]*\.(?:log|tgz)|scripts\/test\/release\/times\.json)$/;
+/** What the tools write. */
+const GENERATED = /^(?:\.git|\.vitest|\.windlass|coverage|dist|node_modules|[^/]*\.(?:log|tgz))$/;
+
+/** These only decide where and in which order the tests run. */
+const SCHEDULING = ['.ci', '.github', 'scripts/test/vitest-order.ts', 'scripts/test/release/times.json'];
 
 /** The variables that the runner sets for each run. Any other with this prefix may change what a test does. */
 const OWN_VARIABLES = /^WINDLASS_(?:TEST_BUILDS|TEST_BUNDLE|TEST_REPORTS|NPM_CA_CERTS)$/;
@@ -66,7 +68,7 @@ export class Inputs {
     for (const entry of readdirSync(join(this.#root, folder), { withFileTypes: true })) {
       const path = join(folder, entry.name);
       const absolute = join(this.#root, path);
-      if (GENERATED.test(path)) continue;
+      if (GENERATED.test(path) || SCHEDULING.includes(path)) continue;
       if (entry.isDirectory()) this.#readFolder(path);
       if (entry.isSymbolicLink()) this.#digests.set(path, digest('link', readlinkSync(absolute)));
       if (!entry.isFile()) continue;
