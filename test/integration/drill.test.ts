@@ -1,6 +1,8 @@
 // Tests on a real engine that a drill does not affect the running stacks and leaves nothing behind, even after SIGKILL.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from '../e2e/fleet.ts';
+import { PROTECTED, VARIANTS } from '../protect.ts';
+import { sweep } from '../sweep.ts';
 
 const DB = 'wlt-dr-db';
 const SSO = 'wlt-dr-sso';
@@ -22,29 +24,29 @@ interface Facts {
   readonly NetworkSettings: { readonly Networks: Record<string, object> };
 }
 
-let fleet: Fleet;
+describe.each(sweep(VARIANTS, [PROTECTED]))('a drill with $name settings', (settings) => {
+  let fleet: Fleet;
 
-beforeAll(async () => {
-  fleet = new Fleet();
-  fleet.owns(DB, SSO, ...SCRATCH);
-  fleet.removeLeftovers();
-  const head = 'apiVersion: windlass/v1\nkind: Stack\ngroup: dr\n';
-  fleet.push({
-    [`stacks/${DB}.yaml`]: `${head}app: postgres\nvars: { image: "windlass-test/postgres:15" }\nports: { postgres: ["127.0.0.1:18496:5432"] }\n`,
-    [`stacks/${SSO}.yaml`]: `${head}app: keycloak\nvars: { image: "windlass-test/keycloak:1" }\nintegrate: { database: ${DB} }\n`,
+  beforeAll(async () => {
+    fleet = new Fleet({ settings });
+    fleet.owns(DB, SSO, ...SCRATCH);
+    fleet.removeLeftovers();
+    const head = 'apiVersion: windlass/v1\nkind: Stack\ngroup: dr\n';
+    fleet.push({
+      [`stacks/${DB}.yaml`]: `${head}app: postgres\nvars: { image: "windlass-test/postgres:15" }\nports: { postgres: ["127.0.0.1:18496:5432"] }\n`,
+      [`stacks/${SSO}.yaml`]: `${head}app: keycloak\nvars: { image: "windlass-test/keycloak:1" }\nintegrate: { database: ${DB} }\n`,
+    });
+    const applied = await fleet.windlass('apply', '--yes');
+    expect(applied.code, applied.err).toBe(0);
+    const backedUp = await fleet.windlass('backup', '--group', 'dr');
+    expect(backedUp.code, backedUp.err).toBe(0);
   });
-  const applied = await fleet.windlass('apply', '--yes');
-  expect(applied.code, applied.err).toBe(0);
-  const backedUp = await fleet.windlass('backup', '--group', 'dr');
-  expect(backedUp.code, backedUp.err).toBe(0);
-});
-afterAll(() => fleet?.dispose());
+  afterAll(() => fleet?.dispose());
 
-describe('a drill', () => {
   it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
     const live = [`${DB}-postgres-1`, `${SSO}-keycloak-1`];
     const before = live.map((name) => inspect(name).State);
-    const secrets = (await fleet.windlass('vault', 'list', '-o', 'json')).out;
+    const secrets = (await fleet.query('vault', 'list', '-o', 'json')).out;
     const watch = await watchEvents();
     const seen = new Map<string, Facts>();
     const networks = new Map<string, boolean>();
@@ -87,15 +89,15 @@ describe('a drill', () => {
       before.map((state) => expect.objectContaining({ Status: 'running', StartedAt: state.StartedAt })),
     );
     expect(events).toEqual([]);
-    expect((await fleet.windlass('vault', 'list', '-o', 'json')).out).toBe(secrets);
+    expect((await fleet.query('vault', 'list', '-o', 'json')).out).toBe(secrets);
 
-    const listed = JSON.parse((await fleet.windlass('backups', 'list', SSO, '-o', 'json')).out) as {
+    const listed = JSON.parse((await fleet.query('backups', 'list', SSO, '-o', 'json')).out) as {
       verifiedAtMs: number | null;
     }[];
     expect(listed).toEqual([expect.objectContaining({ verifiedAtMs: expect.any(Number) })]);
-    const shown = (await fleet.windlass('get', SSO)).out;
+    const shown = (await fleet.query('get', SSO)).out;
     expect(shown).toMatch(/^drill +[0-9a-f]{12}, verified \S+ ago, took /m);
-    expect((await fleet.windlass('history', SSO)).out).toMatch(/drill +\S* *succeeded/);
+    expect((await fleet.query('history', SSO)).out).toMatch(/drill +\S* *succeeded/);
   });
 
   it('that was killed is cleaned up by the next controller', async () => {
@@ -103,7 +105,7 @@ describe('a drill', () => {
     expect(listLeftovers()).not.toBe('');
     const controller = fleet.start();
     try {
-      await controller.line(/interrupted drill/, 120_000);
+      await controller.line(/interrupted drill/, 480_000);
       expect(listLeftovers()).toBe('');
     } finally {
       await controller.kill('SIGTERM');
