@@ -115,7 +115,7 @@ it('runs a file again after a change to what can affect it, and only then', () =
     'test/a.test.ts': "import './tools/used.ts'; start('scripts/tool.mjs');",
     'test/tools/used.ts': "spawn(join(import.meta.dirname, 'started.ts'));",
     'scripts/tool.mjs': "import '../test/tools/of-script.ts';",
-    'test/guide.test.ts': "read('docs/guide.md');",
+    'test/guide.test.ts': "// Unlike tools/started.ts.\nread('docs/guide.md');",
     'test/tools/started.ts': '',
     'test/tools/of-script.ts': '',
   });

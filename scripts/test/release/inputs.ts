@@ -12,6 +12,9 @@ const SCHEDULING = ['.ci', '.github', 'scripts/test/vitest-order.ts', 'scripts/t
 /** The variables that the runner sets for each run. Any other with this prefix may change what a test does. */
 const OWN_VARIABLES = /^WINDLASS_(?:TEST_BUILDS|TEST_BUNDLE|TEST_REPORTS|NPM_CA_CERTS)$/;
 
+/** A comment may point to any file, but makes no test depend on it. */
+const COMMENT_LINE = /^ *(?:\/\/.*|\/\*\*(?:.*\*\/)?|\* .*)$/gm;
+
 const isCode = (path: string): boolean => /^(?:test|scripts|bench)\/.*\.(?:tsx?|mjs)$/.test(path);
 const isTestCode = (path: string): boolean => path.startsWith('test/') && isCode(path);
 const isPage = (path: string): boolean => /^(?:docs\/.*|[^/]*)\.md$/.test(path);
@@ -74,7 +77,7 @@ export class Inputs {
       if (!entry.isFile()) continue;
       const content = readFileSync(absolute);
       this.#digests.set(path, digest(statSync(absolute).mode & 0o100 ? 'program' : 'file', content));
-      if (isCode(path)) this.#code.set(path, content.toString());
+      if (isCode(path)) this.#code.set(path, content.toString().replace(COMMENT_LINE, ''));
     }
   }
 }
