@@ -1,7 +1,7 @@
 // Works out which files can affect the result of a test file, and digests them. In doubt, a file counts.
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 
 /** What the tools write. */
 const GENERATED = /^(?:\.git|\.vitest|\.windlass|coverage|dist|node_modules|[^/]*\.(?:log|tgz))$/;
@@ -57,7 +57,10 @@ export class Inputs {
     const found = new Set([file]);
     for (const path of found)
       for (const mention of new Set(this.#code.get(path)?.match(/[\w./-]+\.(?:tsx?|mjs)\b/g))) {
-        const tail = `/${mention.replace(/^(?:.*\.\/|\/)/, '')}`;
+        const imported = join(dirname(path), mention);
+        // Any other mention may start from some other folder, so all files whose paths end like it count.
+        const isImport = mention.startsWith('.') && this.#digests.has(imported);
+        const tail = `/${isImport ? imported : mention.replace(/^(?:.*\.\/|\/)/, '')}`;
         for (const other of this.#code.keys()) if (`/${other}`.endsWith(tail)) found.add(other);
       }
     return [...found];
