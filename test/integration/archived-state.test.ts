@@ -3,6 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 import { findServerProgram, REGISTRY_PASSWORD, type RunningServer, startRegistry } from '../servers.ts';
 
 const PREFIX = 'wlt-archived-state';
@@ -13,7 +14,7 @@ const program = findServerProgram('docker-registry');
 let fleet: Fleet;
 let registry: RunningServer;
 beforeAll(async () => {
-  fleet = new Fleet();
+  fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
   registry = await startRegistry(program.path, ['ci']);
   vi.stubEnv('DOCKER_CONFIG', fleet.dir);
   const auth = Buffer.from(`ci:${REGISTRY_PASSWORD}`).toString('base64');
@@ -96,7 +97,7 @@ it('keeps the last backup of a volume or folder that a new service has initialis
   await writeAndBackUp('no orders');
   const newest = await writeAndBackUp('one new order');
   await run('backups', 'prune', '--yes');
-  const listed: { id: string; stack: string }[] = JSON.parse(await run('backups', 'list', '-o', 'json'));
+  const listed: { id: string; stack: string }[] = JSON.parse((await fleet.query('backups', 'list', '-o', 'json')).out);
   const kept = listed.filter(({ stack }) => stacks.includes(stack)).map(({ id }) => id);
   expect(kept.sort()).toEqual([...real, ...newest].sort());
 });

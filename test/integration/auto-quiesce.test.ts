@@ -6,6 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, expect, it } from 'vitest';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED, PROTECTED_WITHOUT_RESTIC } from '../protect.ts';
 import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { ensureImage, type ImageRecipe } from './app-images/debian-image.ts';
 
@@ -82,13 +83,14 @@ function readLedger(path: string): { integrity: unknown; moves: number; balance:
 
 beforeAll(() => ensureImage(WRITER_IMAGE));
 
-it.for(sweep(['tar', 'restic'], ['tar']))(
-  'archives one moment of two SQLite databases with %s',
+it.for(sweep([PROTECTED, PROTECTED_WITHOUT_RESTIC], [PROTECTED]))(
+  'archives one moment of two SQLite databases with the settings of $name',
   { timeout: 3_600_000 },
-  async (format, context) => {
+  async (settings, context) => {
+    const format = settings.hasRestic ? 'restic' : 'tar';
     const name = `wlt-auto-${format}`;
     const container = `${name}-writer-1`;
-    const fleet = new Fleet({ settle: '0s' });
+    const fleet = new Fleet({ settle: '0s', settings });
     context.onTestFinished(() => fleet.dispose());
     fleet.owns(name);
     fleet.removeLeftovers();
@@ -101,17 +103,12 @@ it.for(sweep(['tar', 'restic'], ['tar']))(
       [`stacks/${name}/compose.yaml`]: `services:
   writer: { image: "${WRITER_IMAGE.tag}", network_mode: none, volumes: ["first:/first", "second:/second"] }
 volumes: { first: {}, second: {} }`,
-      [`stacks/${name}/stack.yaml`]: JSON.stringify({
-        apiVersion: 'windlass/v1',
-        kind: 'Stack',
-        backup: { quiesce: 'auto', ...(format === 'restic' && { restic: ['**'] }) },
-      }),
     });
     await run('apply', '--yes');
     const give = 'echo "$0" >/tmp/next; mv /tmp/next /tmp/order; while [ -e /tmp/order ]; do usleep 20000; done';
 
     for (const order of ORDERS) {
-      docker('exec', container, 'timeout', '60', 'sh', '-c', give, order);
+      docker('exec', container, 'timeout', '480', 'sh', '-c', give, order);
       const { StartedAt } = inspect(container).State;
       const { out: id, err } = await run('backup', name);
       const wasStopped = inspect(container).State.StartedAt !== StartedAt;

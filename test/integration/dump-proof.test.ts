@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 
 const STACK = 'wlt-proof';
 const SERVER = `${STACK}-db-1`;
@@ -30,7 +31,7 @@ const SCHEMA = `CREATE TABLE orders (id serial, year int, amount int
 CREATE TABLE orders_1 PARTITION OF orders FOR VALUES IN (1);
 INSERT INTO orders (year, amount) VALUES (1, 5)`;
 
-const fleet = new Fleet();
+const fleet = new Fleet({ settings: PROTECTED });
 const sql = (statement: string): string => docker('exec', SERVER, 'psql', '-qtAX', '-U', 'postgres', '-c', statement);
 const listProofContainers = (): string => docker('ps', '-aq', '--filter', `name=${STACK}-db-proof-`);
 
@@ -54,7 +55,6 @@ beforeAll(async () => {
     [`${STACK}/stack.yaml`]: stringify({
       apiVersion: 'windlass/v1',
       kind: 'Stack',
-      databases: { db: 'postgres' },
       backup: { volumes: { exclude: ['socket'] } },
     }),
   });

@@ -8,11 +8,15 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { buildTarCreateArguments } from '../../src/adapters/payload/tar-command.ts';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { PROTECTED } from '../protect.ts';
 
 const COPIED = 'wlt-quiesce-copied';
 const JOINED = 'wlt-quiesce-joined';
 const REUSED = 'wlt-quiesce-reused';
-const SMALL = 'image: windlass-test/busybox:1, init: true';
+const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
+/** The advance copy and the reuse that are tested here are those of a tar, for a service that always stops. */
+const STOPPED_TAR = `${HEAD}backup: { restic: [], quiesce: { db: stop } }\n`;
+const SMALL = 'image: windlass-test/busybox:1, init: true, stop_grace_period: 5m';
 
 /** The service writes while it runs and again when it stops, but not after its restart. */
 const WRITER = `
@@ -38,13 +42,13 @@ touch /tmp/up; while :; do usleep 50000; done`;
 let fleet: Fleet;
 
 async function runOk(...args: string[]): Promise<{ out: string; err: string }> {
-  const { code, out, err } = await fleet.windlass(...args);
+  const { code, out, err } = await (args[0] === 'backups' ? fleet.query(...args) : fleet.windlass(...args));
   expect(code, `${args.join(' ')}: ${out}${err}`).toBe(0);
   return { out: out.trim(), err };
 }
 
 beforeAll(async () => {
-  fleet = new Fleet();
+  fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
   fleet.owns(COPIED, JOINED, REUSED);
   fleet.removeLeftovers();
   fleet.push({
@@ -54,6 +58,8 @@ beforeAll(async () => {
       healthcheck: { test: test -e /tmp/up, interval: 1m, start_period: 5m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
+    [`stacks/${COPIED}/stack.yaml`]: STOPPED_TAR,
+    [`stacks/${REUSED}/stack.yaml`]: STOPPED_TAR,
     [`stacks/${REUSED}/compose.yaml`]: `services:
   db:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], tmpfs: [/tmp], command: [sh, -c, ${JSON.stringify(IDLE)}],
@@ -74,7 +80,7 @@ volumes: { data: {} }
       healthcheck: { test: "true", interval: 15s, start_period: 1m, start_interval: 200ms } }
 volumes: { data: {} }
 `,
-    [`stacks/${JOINED}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { cache: pause } }\n',
+    [`stacks/${JOINED}/stack.yaml`]: `${HEAD}backup: { quiesce: { vpn: stop, cache: pause } }\n`,
   });
   await runOk('apply', '--yes');
 });

@@ -8,9 +8,12 @@ import { openSigningKey } from '../../src/adapters/archive/signing.ts';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { backupGroup } from '../../src/operations/backup/backup-group.ts';
-import { OperationContext } from '../../src/operations/context.ts';
+import type { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
+import { PROTECTED, VARIANTS } from '../protect.ts';
+import { sweep } from '../sweep.ts';
+import { createAppContext } from './app-context.ts';
 
 const DB = 'wlt-rec-db';
 const SITE = 'wlt-rec-site';
@@ -84,7 +87,7 @@ function writer(container: string) {
   };
 }
 
-describe('on the real engine', () => {
+describe.each(sweep(VARIANTS, [PROTECTED]))('on the real engine with $name settings', (settings) => {
   let fleet: Fleet;
   let deps: OpenDependencies;
   let ctx: OperationContext;
@@ -95,7 +98,7 @@ describe('on the real engine', () => {
     openDependencies({
       stateDir,
       source: { name: 'main', url, ref: 'main' },
-      settleMs: 500,
+      settleMs: 100,
       settleSamples: 2,
       archives: { trustedKeys },
     });
@@ -106,7 +109,7 @@ describe('on the real engine', () => {
   };
 
   beforeAll(async () => {
-    fleet = new Fleet();
+    fleet = new Fleet({ settle: '100ms', settings });
     fleet.owns(DB, SITE, PG);
     for (const name of [`${DB}2`, `${SITE}2`, `${DB}3`, `${DB}4`, `${PG}2`, `${PG}2-boot1`]) fleet.owns(name);
     fleet.removeLeftovers();
@@ -114,7 +117,7 @@ describe('on the real engine', () => {
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
     deps = await open(fleet.state, fleet.bare);
-    ctx = new OperationContext(deps);
+    ctx = createAppContext(deps);
     await deps.source.fetch();
     exec(`${DB}-db-1`, 'sh', '-c', 'echo old > /data/file; chown 70:70 /data/file');
     exec(`${SITE}-web-1`, 'sh', '-c', 'echo old > /data/file');
@@ -204,7 +207,7 @@ describe('on the real engine', () => {
     fleet.git(fleet.dir, 'init', '-q', '--bare', '-b', 'main', empty);
     const bare = await open(state, empty, [openSigningKey(fleet.state).publicKey]);
     try {
-      const context = new OperationContext(bare);
+      const context = createAppContext(bare);
       await runRequest(context, 'bare', { ...REQUEST_FIELDS, kind: 'Recover', stacks: [DB, SITE], archive });
       expect(exec(`${DB}-db-1`, 'cat', '/data/file')).toBe('old');
       expect(exec(`${SITE}-web-1`, 'cat', '/data/file')).toBe('old');

@@ -1,10 +1,12 @@
-// Restarts a private Docker engine in the middle of a restore's switch.
+// Restarts a private Docker engine in the middle of a restore's switch. It is also CI's backup and restore with the
+// plain settings.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
+import { PLAIN } from '../protect.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
 
 const STACK = 'wlt-rreboot';
@@ -31,7 +33,7 @@ const listStates = () =>
 beforeAll(async () => {
   engine = await startPrivateEngine({ images: [IMAGE] });
   vi.stubEnv('DOCKER_HOST', engine.host);
-  fleet = new Fleet();
+  fleet = new Fleet({ settle: '100ms', settings: PLAIN });
   fleet.push({
     [`stacks/${STACK}/compose.yaml`]: `services:
   web: { image: "${IMAGE}", command: sleep 1d, network_mode: none, stop_grace_period: 0s, user: "0", restart: always, volumes: ["one:/a", "two:/b"] }
@@ -80,7 +82,7 @@ it('rolls back once the engine is back when the process lost it', async () => {
   write('live');
   const { child, exited } = startRestore('outage', { ...HALFWAY, KILL_SIGNAL: 'SIGSTOP' });
   await expect
-    .poll(() => readFileSync(`/proc/${child.pid}/status`, 'utf8'), { timeout: 120_000 })
+    .poll(() => readFileSync(`/proc/${child.pid}/status`, 'utf8'), { timeout: 480_000 })
     .toMatch(/State:\s+T/);
   await engine?.restart(async () => {
     child.kill('SIGCONT');
