@@ -5,13 +5,12 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { parseDocument, stringify } from 'yaml';
 import { type SftpDouble, USER } from '../../test/adapters/archive/sftp/sftp-double.ts';
-import { KIT_PASSPHRASE } from '../../test/compat/release.ts';
+import { KIT_PASSPHRASE, RECORDED_FOLDER } from '../../test/compat/release.ts';
 import type { Host } from '../../test/hosts/host.ts';
 import { POSTGRES } from '../../test/integration/app-images/postgres-images.ts';
 import { CLIENT } from '../../test/server/test-provider.ts';
 
-/** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
-export const ROOT = '/tmp/windlass-pin';
+export const ROOT = RECORDED_FOLDER;
 export const FLEET = join(ROOT, 'fleet');
 export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
 
@@ -165,7 +164,8 @@ export function retireResticRepository(): void {
 
 export async function removeStacks(): Promise<void> {
   const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
-  for (const name of LOCAL_STACKS) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
+  for (const name of LOCAL_STACKS)
+    await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--remove-orphans', '--timeout', '1');
   // The restore, the upgrade and the rename left these volumes, and no container names them any more.
   const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));

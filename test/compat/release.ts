@@ -56,6 +56,8 @@ export const FIFTH_RELEASE = new Release('4423572d');
 /** These have nodes, an overlay, an encrypted replica, notifications and the API. */
 export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
+/** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
+export const RECORDED_FOLDER = '/tmp/windlass-pin';
 export const KIT_PASSPHRASE = 'the passphrase of the pinned kit';
 /** These goldens need Compose and an engine, so test/e2e compares them. */
 export const ENGINE_GOLDENS = ['validate', 'plan'];

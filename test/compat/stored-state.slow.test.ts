@@ -16,6 +16,7 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   Installation,
+  RECORDED_FOLDER,
   RELEASES,
   SECOND_RELEASE,
   THIRD_RELEASE,
@@ -39,7 +40,10 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
   const goldens = release.listGoldens().filter((name) => !ENGINE_GOLDENS.includes(name));
   it.each(goldens)('gives the recorded JSON for %s', async (name) => {
     const { args, cwd, output } = release.readGolden(name);
-    expect(await installation.runJson(args, cwd)).toMatchObject(output);
+    // `backups show` says where the restic repositories are now, and the installation has moved since the recording.
+    const moved = JSON.parse(JSON.stringify(output).replaceAll(RECORDED_FOLDER, installation.folder));
+    const expected = name.startsWith('backups-show-restic') ? { ...moved, manifest: output.manifest } : output;
+    expect(await installation.runJson(args, cwd)).toMatchObject(expected);
   });
 
   it('decrypts the vault', async () => {
