@@ -164,8 +164,10 @@ export function retireResticRepository(): void {
 
 export async function removeStacks(): Promise<void> {
   const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
-  for (const name of LOCAL_STACKS)
-    await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--remove-orphans', '--timeout', '1');
+  // `compose down` leaves the container of a job's last run, and with it the volume.
+  const jobs = await docker('ps', '--all', '--quiet', '--filter', 'label=dev.windlass.job=pin-jobs/job/cleanup');
+  if (jobs !== '') await docker('rm', '--force', ...jobs.split('\n'));
+  for (const name of LOCAL_STACKS) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
   // The restore, the upgrade and the rename left these volumes, and no container names them any more.
   const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
