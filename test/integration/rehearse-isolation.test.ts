@@ -1,6 +1,6 @@
 // Tests on a real engine that the copy of a rehearsal or an opened backup reaches nothing of production, and leaves
 // nothing behind.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -16,6 +16,7 @@ const HEAD = 'apiVersion: windlass/v1\n';
 const listener = createServer((_request, response) => response.end('host\n'));
 let fleet: Fleet;
 let hostFile = '';
+let hostFolder = '';
 
 /**
  * Prints the name of everything that it reaches. The first address of each of its networks would be the host's. A copy
@@ -52,7 +53,7 @@ volumes: { shared: { name: ${OTHER}_data, external: true } }
 dependsOn: [${OTHER}]
 backup: { volumes: { exclude: [shared] } }
 hooks:
-  pre_update: [{ job: migrate }]
+  pre_update: [{ job: migrate }, { job: log }]
   post_update: [{ exec: { service: worker, command: sh /probe.sh } }]
 `,
   [`stacks/${SHOP}/migrate.job.yaml`]: `${HEAD}kind: Job
@@ -60,6 +61,12 @@ image: ${SHOP}:own
 networks: [default, other]
 volumes: ["./rows:/rows", "./probe.sh:/probe.sh:ro", "shared:/shared", "${hostFile}:/host/file"]
 script: ${script}
+`,
+  [`stacks/${SHOP}/log.job.yaml`]: `${HEAD}kind: Job
+image: ${SHOP}:own
+user: "1000"
+volumes: ["${hostFolder}:/logs"]
+script: cat /version >>/logs/updates
 `,
 });
 
@@ -87,6 +94,9 @@ beforeAll(async () => {
   fleet.removeLeftovers();
   hostFile = join(fleet.dir, 'host-file');
   writeFileSync(hostFile, 'host');
+  hostFolder = join(fleet.dir, 'logs');
+  mkdirSync(hostFolder);
+  chmodSync(hostFolder, 0o777);
   fleet.push({
     [`stacks/${OTHER}/compose.yaml`]: `services:
   web: { image: ${IMAGE}, command: sh -c "touch /data/live /data/index.html; exec httpd -f -p 8080 -h /data", stop_grace_period: 0s, volumes: ["data:/data"] }
@@ -154,11 +164,13 @@ it('runs the new build on the archived data, and reaches no live service, volume
     ]),
   );
   expect([listLive(), listLeftovers()]).toEqual([before, '']);
+  expect(readdirSync(hostFolder)).toEqual([]);
 
   // The same probes reach everything from the live stack.
   await succeed('apply', '--yes');
   const reached = expect.arrayContaining(['listener', 'service', 'volume', 'file', 'version 2 with 8 rows']);
   expect(await readProbes('deploy')).toEqual([reached, reached]);
+  expect(readFileSync(join(hostFolder, 'updates'), 'utf8')).toBe('2\n');
 });
 
 it('leaves nothing behind when its controller is killed', async () => {

@@ -1,6 +1,7 @@
 // Applies the sandbox of a drill or rehearsal to the stack's jobs.
 import { normalizeImageTag } from '../diff/observed-index.ts';
 import { checkPath } from '../host-access/host-access.ts';
+import { planEmptyMount } from '../render/sandbox.ts';
 import type { Desired } from '../state/desired.ts';
 import { locateBindSource } from '../state/relative-bind.ts';
 import { parseJobMount } from './mount.ts';
@@ -21,17 +22,22 @@ export function findJobEscape(desired: SandboxedStack, volume: string): string |
   return grant?.description ?? null;
 }
 
-/** A host folder becomes an anonymous volume, so that the job still finds its path. Any other way out is dropped. */
-function confineMount(desired: SandboxedStack, volume: string): string | null {
+/** A host folder becomes an empty volume, as it does for a service. Any other way out is dropped. */
+function confineMount(desired: SandboxedStack, volume: string, all: readonly string[]): string | null {
   if (findJobEscape(desired, volume) === null) return volume;
-  const { source, target } = parseJobMount(volume)!;
-  return desired.sandbox?.jobFolders?.includes(source) ? target : null;
+  const { source, target, readOnly } = parseJobMount(volume)!;
+  const key = desired.sandbox?.jobFolders?.[source];
+  if (key === undefined) return null;
+  if (key === '') return target;
+  const targets = all.flatMap((other) => parseJobMount(other)?.target ?? []);
+  const options = planEmptyMount(target, readOnly, targets);
+  return `${key}:${target}:${options.read_only ? 'ro' : 'rw'}${options.volume.nocopy ? ',nocopy' : ''}`;
 }
 
 /** Returns the settings unchanged unless the stack is in a sandbox. */
 export function confineJob(desired: SandboxedStack, { image, volumes }: JobSettings): JobSettings {
   return {
     image: image && (desired.sandbox?.images[normalizeImageTag(image)] ?? image),
-    volumes: volumes?.flatMap((volume) => confineMount(desired, volume) ?? []) ?? null,
+    volumes: volumes?.flatMap((volume) => confineMount(desired, volume, volumes) ?? []) ?? null,
   };
 }

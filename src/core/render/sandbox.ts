@@ -42,6 +42,16 @@ const KILL_FIRST = 1_000;
  */
 const SYSTEM_FOLDER = /^\/(?:etc|usr|lib\w*|s?bin)(?:\/|$)/;
 
+/** The key of the empty volume that replaces a host folder. Services and jobs that mount the folder share the volume. */
+export const toEmptyVolumeKey = (folder: string): string => `windlass-empty-${digestParts(folder).slice(-12)}`;
+
+/** How to mount that volume. `targets` are those of all mounts of the container. */
+export function planEmptyMount(target: string, readOnly: boolean, targets: readonly string[]) {
+  // The mount is writable if other mounts lie inside it, because the engine must create their mount points.
+  const hasInnerMounts = targets.some((other) => isStrictlyWithin(other, target));
+  return { read_only: readOnly && !hasInnerMounts, volume: { nocopy: !SYSTEM_FOLDER.test(target) } };
+}
+
 export interface StandIns {
   /** The host folders that the sandboxed stack gets as empty volumes. */
   readonly folders: readonly string[];
@@ -182,19 +192,12 @@ class ProjectSandbox {
     const copy = this.#findCopiedFile(source);
     if (copy) return { type, source: copy, target, read_only: true };
     if (!this.#input.standIns?.folders.includes(unescapeDollars(source))) return mount;
-    const key = `windlass-empty-${digestParts(source).slice(-12)}`;
+    const key = toEmptyVolumeKey(unescapeDollars(source));
     this.#emptyVolumes.add(key);
     this.#omitted.add(`service ${service} has an empty folder in place of ${unescapeDollars(source)}`);
     this.#recordLoss(service, 'path');
-    // The mount is writable if other mounts lie inside it, because the engine must create their mount points.
-    const isReadOnly = mount.read_only === true && !all.some((other) => isStrictlyWithin(other.target, target));
-    return {
-      type: 'volume',
-      source: key,
-      target,
-      read_only: isReadOnly,
-      volume: { nocopy: !SYSTEM_FOLDER.test(target) },
-    };
+    const targets = all.map((other) => other.target);
+    return { type: 'volume', source: key, target, ...planEmptyMount(target, mount.read_only === true, targets) };
   }
 
   /**

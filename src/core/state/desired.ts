@@ -198,8 +198,11 @@ export interface Sandbox {
   readonly ports?: Readonly<Record<string, readonly number[]>>;
   /** A mounted host file is replaced with a duplicate. This maps the path of each duplicate to the file's real path. */
   readonly copiedFiles?: Readonly<Record<string, string>>;
-  /** The host folders that the stack's jobs mount, as the jobs write them. Each job gets an empty volume instead. */
-  readonly jobFolders?: readonly string[];
+  /**
+   * Maps each host folder that the stack's jobs mount, as the jobs write it, to the key of the empty volume that replaces
+   * it. An empty key stands for an anonymous volume.
+   */
+  readonly jobFolders?: Readonly<Record<string, string>>;
   /** The names that the networks and volumes have in the live stack, by key. */
   readonly liveNames?: Readonly<Record<'networks' | 'volumes', Readonly<Record<string, string>>>>;
   /** Maps the normalized name of each image that the live stack builds to the temporary copy's own build of it. */

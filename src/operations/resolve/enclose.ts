@@ -7,7 +7,7 @@ import type { VolumeOwner } from '../../core/state/desired.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { findBootTarget } from './boot-target.ts';
-import { getStandInDir, listJobFolders, planStandIns } from './host-stand-ins.ts';
+import { getStandInDir, planJobFolders, planStandIns } from './host-stand-ins.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -40,9 +40,10 @@ export async function encloseModel(
       summary: `the stack cannot be isolated: ${replaceScratch(obstacle, scratch, treeDir)}`,
       help: 'move those files into the repository',
     });
+  const jobFolders = await planJobFolders(resolution);
   // Let any user write to the copy's empty volumes. Not on Swarm, where setting the mode would need a shell in the
   // image.
-  const opened = (stack.runtime === 'swarm' ? [] : emptyVolumes)
+  const opened = (stack.runtime === 'swarm' ? [] : [...new Set([...emptyVolumes, ...Object.values(jobFolders)])])
     .filter((key) => !owners.some(({ volume }) => volume === key))
     .map((volume) => ({ volume, mode: '0777', uid: 0, gid: 0 }));
   resolution.contextFields = { ...resolution.contextFields, owners: [...owners, ...opened] };
@@ -57,7 +58,7 @@ export async function encloseModel(
       ],
       ...described,
       copiedFiles,
-      jobFolders: await listJobFolders(resolution),
+      jobFolders,
       ports: listPublishedPorts(project),
       ...(variant.rehearsal && { rehearsal: { memoryBytes: variant.rehearsal.memoryBytes } }),
     },

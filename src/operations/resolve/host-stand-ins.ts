@@ -11,7 +11,7 @@ import { listGrants } from '../../core/host-access/policy.ts';
 import { isWithin } from '../../core/paths.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
-import type { StandIns } from '../../core/render/sandbox.ts';
+import { type StandIns, toEmptyVolumeKey } from '../../core/render/sandbox.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -55,14 +55,16 @@ export async function planStandIns(
   return { folders, files, copiedFiles };
 }
 
-/** Lists the host folders that the stack's jobs mount, apart from those of the system. */
-export async function listJobFolders({ deps, stack, snapshot }: Resolution): Promise<readonly string[]> {
+/** Plans the empty volumes for the host folders that the stack's jobs mount, apart from those of the system. */
+export async function planJobFolders({ deps, stack, snapshot }: Resolution): Promise<Readonly<Record<string, string>>> {
   const volumes = listContainerJobs({ stack, snapshot }).flatMap((job) => job.volumes ?? []);
-  const folders: string[] = [];
+  const folders: Record<string, string> = {};
   for (const path of new Set(volumes.flatMap((volume) => parseJobMount(volume)?.source ?? []))) {
     if (!isAbsolute(path) || SYSTEM_PATHS.test(path)) continue;
     const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
-    if ((await inspectPath(host, path)).isFolder) folders.push(path);
+    if (!(await inspectPath(host, path)).isFolder) continue;
+    // A named volume that only a Swarm job has used would stay behind on the job's node.
+    folders[path] = stack.runtime === 'swarm' ? '' : toEmptyVolumeKey(resolve(path));
   }
   return folders;
 }

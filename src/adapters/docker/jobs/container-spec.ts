@@ -177,5 +177,8 @@ function collectMountsAndFiles(
     // Compose prints the mode as octal digits.
     else files.push({ path, mode: Number.parseInt(mode, 8), uid: Number(uid), gid: Number(gid), content });
   }
-  return { mounts: mounts.map((mount) => toJobMount(project, mount, fail)), files };
+  // Compose drops a volume that no service mounts, so its model lacks those that replace only a job's host folder.
+  const emptyVolumes = Object.values(input.desired.sandbox?.jobFolders ?? {}).map((key) => [key, {}]);
+  const volumes = { ...Object.fromEntries(emptyVolumes), ...project.volumes };
+  return { mounts: mounts.map((mount) => toJobMount({ ...project, volumes }, mount, fail)), files };
 }
