@@ -25,7 +25,7 @@ function write(files: Record<string, string>): void {
 const setSwitch = (name: string): void => writeFileSync(join(folder, name), '');
 
 const defineTest = (name: string, body = ''): string => `
-import { appendFileSync, existsSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 const isSet = (name) => existsSync('${folder}/' + name);
 it('${name}', async () => { appendFileSync('${folder}/ran', '${name}\\n'); ${body} }, 60_000);
@@ -90,6 +90,12 @@ describe('a second run', { timeout: 240_000 }, () => {
     expect(await run({ savesTimes: true })).toEqual({ code: 0, ran: [], closing });
     expect(Object.keys(readTimes(root))).toEqual(['test/a.test.ts', 'test/b.test.ts']);
 
+    const interrupted = start({ isFresh: true });
+    await once(interrupted.stdout, 'data');
+    process.kill(-interrupted.pid!, 'SIGKILL');
+    await once(interrupted, 'exit');
+    expect((await run()).closing).toBe('2 passed, 0 failed; 0 of 2 files passed only on a rerun');
+
     write({ 'src/program.ts': '// changed' });
     expect(await run()).toEqual({
       code: 0,
@@ -98,15 +104,19 @@ describe('a second run', { timeout: 240_000 }, () => {
     });
   });
 
-  it('repeats a file that failed outside its tests, crashed, or was edited while it ran', async () => {
+  it('repeats a file that failed outside its tests, crashed, left tests out, or was touched while it ran', async () => {
     write({
       'test/crash.test.ts': defineTest('crash', "process.kill(process.pid, 'SIGKILL');"),
-      'test/edit.test.ts': defineTest('edit', "appendFileSync(import.meta.filename, '\\n');"),
+      'test/edit.test.ts': defineTest(
+        'edit',
+        'writeFileSync(import.meta.filename, readFileSync(import.meta.filename));',
+      ),
       'test/hook.test.ts': `${defineTest('hook')}(await import('vitest')).afterAll(() => { throw new Error('late'); });`,
+      'test/only.test.ts': `${defineTest('left out')}it['only']('only', () => {});`,
       'test/stray.test.ts': defineTest('stray', "Promise.reject(new Error('stray')); await new Promise(setImmediate);"),
     });
-    expect(await run()).toMatchObject({ code: 1, closing: expect.stringContaining(', 4 failed;') });
-    expect(await run()).toMatchObject({ code: 1, ran: ['crash', 'edit', 'hook', 'stray'] });
+    expect(await run()).toMatchObject({ code: 1, closing: expect.stringContaining(', 5 failed;') });
+    expect(await run()).toMatchObject({ code: 1, ran: expect.arrayContaining(['crash', 'edit', 'hook', 'stray']) });
   });
 });
 
@@ -120,9 +130,9 @@ it('runs a file again after a change to what can affect it, and only then', () =
     'test/tools/of-script.ts': '',
   });
   const listAffected = (change: Record<string, string>, env = {}): string[] => {
-    const before = new Inputs(root, {});
+    const before = new Inputs(root, { env: {} });
     write(change);
-    const after = new Inputs(root, env);
+    const after = new Inputs(root, { env });
     return ['a', 'guide'].filter(
       (name) => before.digestTest(`test/${name}.test.ts`) !== after.digestTest(`test/${name}.test.ts`),
     );

@@ -28,13 +28,16 @@ const digest = (...parts: readonly (string | Buffer)[]): string =>
  */
 export class Inputs {
   readonly #root: string;
+  readonly #includesTimes: boolean;
   readonly #digests = new Map<string, string>();
   readonly #code = new Map<string, string>();
   readonly #common: string;
   readonly #pages: string;
 
-  constructor(root: string, env: NodeJS.ProcessEnv = process.env) {
+  /** With `includesTimes`, a file also differs after an edit that was taken back. */
+  constructor(root: string, { env = process.env, includesTimes = false } = {}) {
     this.#root = root;
+    this.#includesTimes = includesTimes;
     this.#readFolder('');
     const paths = [...this.#digests.keys()];
     const variables = Object.keys(env).filter((name) => /^WINDLASS(?:_|$)/.test(name) && !OWN_VARIABLES.test(name));
@@ -79,7 +82,8 @@ export class Inputs {
       if (entry.isSymbolicLink()) this.#digests.set(path, digest('link', readlinkSync(absolute)));
       if (!entry.isFile()) continue;
       const content = readFileSync(absolute);
-      this.#digests.set(path, digest(statSync(absolute).mode & 0o100 ? 'program' : 'file', content));
+      const { mode, mtimeMs } = statSync(absolute);
+      this.#digests.set(path, digest(`${mode & 0o100} ${this.#includesTimes && mtimeMs}`, content));
       if (isCode(path)) this.#code.set(path, content.toString().replace(COMMENT_LINE, ''));
     }
   }

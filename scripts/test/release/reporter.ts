@@ -26,6 +26,7 @@ const describeFailure = (title: string, errors: readonly TestError[]): string =>
 export class ResultRecorder implements Reporter {
   readonly #root: string;
   readonly #inputs: Inputs;
+  readonly #untouched: Inputs;
   readonly #started = new Map<string, StartedFile>();
   #vitest: Vitest | undefined;
   #isCancelled = false;
@@ -34,6 +35,7 @@ export class ResultRecorder implements Reporter {
   constructor(root: string, inputs: Inputs) {
     this.#root = root;
     this.#inputs = inputs;
+    this.#untouched = new Inputs(root, { includesTimes: true });
   }
 
   onInit(vitest: Vitest): void {
@@ -86,7 +88,7 @@ export class ResultRecorder implements Reporter {
     if (!started || this.#isCancelled) return;
     const { file, inputs, hasFailedBefore, seconds = 0 } = started;
     // After an edit during the run, nobody can tell which version was tested.
-    if (new Inputs(this.#root).digestTest(file) !== inputs) return;
+    if (new Inputs(this.#root, { includesTimes: true }).digestTest(file) !== this.#untouched.digestTest(file)) return;
     const { children } = module;
     const failures = [...children.allTests('failed')].map((test) =>
       describeFailure(test.fullName, test.result().errors ?? []),

@@ -1,5 +1,5 @@
 // Keeps the result of each test file of the release suite, so that a later run can go on where this one ended.
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 export const RESULTS_FOLDER = '.vitest/release';
@@ -34,5 +34,7 @@ export function saveResult(root: string, file: string, result: FileResult): void
   writeFileSync(`${path}.new`, JSON.stringify(result, null, 2));
   renameSync(`${path}.new`, path);
 }
+
+export const removeResult = (root: string, file: string): void => rmSync(locate(root, file), { force: true });
 
 export const hasPassed = (result: FileResult | null): result is FileResult => result?.failures.length === 0;

@@ -3,7 +3,7 @@ import { relative } from 'node:path';
 import { createVitest, JsonReporter, type TestSpecification } from 'vitest/node';
 import { Inputs } from './inputs.ts';
 import { ResultRecorder } from './reporter.ts';
-import { type FileResult, hasPassed, readResult } from './results.ts';
+import { type FileResult, hasPassed, readResult, removeResult } from './results.ts';
 import { estimateSeconds, readTimes, saveTimes, selectShard } from './shards.ts';
 
 export interface SuiteOptions {
@@ -11,7 +11,7 @@ export interface SuiteOptions {
   /** Parts of the paths of the files to run. Without any, all files run. */
   readonly filters: readonly string[];
   readonly shard: { readonly index: number; readonly count: number };
-  /** Also runs the files that have passed. */
+  /** Forgets the earlier results of the files. */
   readonly isFresh: boolean;
   readonly savesTimes: boolean;
   /** Where to write Vitest's JSON report of the files that run. */
@@ -27,7 +27,7 @@ export async function runSuite({ root, ...options }: SuiteOptions): Promise<numb
   const reporters = ['default' as const, ...json, new ResultRecorder(root, inputs)];
   // The command `vitest` sets this too, and libraries read it.
   process.env['NODE_ENV'] ??= 'test';
-  const vitest = await createVitest({ root, watch: false, reporters });
+  const vitest = await createVitest({ root, watch: false, allowOnly: false, reporters });
   const getFile = ({ moduleId }: TestSpecification): string => relative(root, moduleId);
   try {
     const all = await vitest.globTestSpecifications([...options.filters]);
@@ -40,7 +40,10 @@ export async function runSuite({ root, ...options }: SuiteOptions): Promise<numb
     const workers = new Map(all.map((found) => [getFile(found), found.project.config.maxWorkers || 1]));
     const weigh = (file: string): number => estimateSeconds(times, file) / workers.get(file)!;
     const files = selectShard([...workers.keys()], weigh, options.shard);
-    const due = files.filter((file) => options.isFresh || !hasPassed(readResult(root, file, inputs.digestTest(file))));
+    const isDone = (file: string): boolean => hasPassed(readResult(root, file, inputs.digestTest(file)));
+    // The old results go first, so that a fresh run which is interrupted does not resume on top of them.
+    if (options.isFresh) for (const file of files) removeResult(root, file);
+    const due = files.filter((file) => !isDone(file));
     console.log(`release: ${due.length} of ${files.length} files to run; the others have passed on these sources`);
     let hasStrayErrors = false;
     if (due.length > 0) {
