@@ -91,8 +91,8 @@ describe('a stack created by a request', () => {
     await cloneAs(PRUNED);
 
     settings = PROTECTED;
-    // A test kills a backup that has stopped the service.
-    const stackFile = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop } }\n';
+    // A test kills a backup that has stopped the service. With restic, the stop would be too short to notice.
+    const stackFile = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop }, restic: [] }\n';
     fleet.push({ [`stacks/${STACK}/stack.yaml`]: stackFile });
     await succeed('apply', '--yes');
     const archive = await cloneAs(TARGET);

@@ -109,7 +109,7 @@ it('stops no service for a backup that rootless Docker cannot read', { timeout: 
   const readStart = () => runInFleet('solo', "docker inspect --format '{{.State.StartedAt}}' notes-admin-1");
   const startedAt = await readStart();
   await host.run('umask 077; echo secret >/home/solo/small-state/stacks/notes/tree/notes/admin/closed');
-  await expect(runInFleet('solo', 'windlass backup notes')).rejects.toThrow('./closed');
+  await expect(runInFleet('solo', 'windlass backup notes')).rejects.toThrow('/closed: permission denied');
   expect(await readStart()).toBe(startedAt);
 });
 
