@@ -85,15 +85,15 @@ describe('a stack created by a request', () => {
     fleet = new Fleet({ settings: { ...PROTECTED, write: (clone) => settings.write(clone) } });
     fleet.owns(STACK, TARGET, PRUNED, `${STACK}-drill`, `${TARGET}-drill`);
     fleet.removeLeftovers();
-    fleet.push({ [`stacks/${STACK}/compose.yaml`]: COMPOSE });
+    // A test kills a backup that has stopped the service. With restic, the stop would be too short to notice.
+    const stackFile = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop }, restic: [] }\n';
+    fleet.push({ [`stacks/${STACK}/compose.yaml`]: COMPOSE, [`stacks/${STACK}/stack.yaml`]: stackFile });
     await succeed('apply', '--yes');
     docker('exec', `${STACK}-web-1`, 'sh', '-c', 'echo row > /data/rows');
     await cloneAs(PRUNED);
 
     settings = PROTECTED;
-    // A test kills a backup that has stopped the service. With restic, the stop would be too short to notice.
-    const stackFile = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { web: stop }, restic: [] }\n';
-    fleet.push({ [`stacks/${STACK}/stack.yaml`]: stackFile });
+    fleet.push({});
     await succeed('apply', '--yes');
     const archive = await cloneAs(TARGET);
     await withContext(async (ctx) => {

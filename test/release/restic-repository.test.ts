@@ -432,7 +432,9 @@ describe('an interrupted backup', () => {
     await new Promise((done) => child.once('exit', done));
     const after = await put(open(), Buffer.from('after'));
     // The orphaned restic sees the end of its input and may still store a snapshot, which no manifest references.
-    while (world.restic('list', 'locks', '--no-lock').trim() !== '') await sleep(200);
+    // It may also die and leave its lock, so the wait has an end.
+    for (let tries = 0; world.restic('list', 'locks', '--no-lock').trim() !== '' && tries < 150; tries++)
+      await sleep(200);
     expect(listCleanupRecords().length).toBe(3);
     await open().collect(async () => new Set([before.restic.snapshot, after.restic.snapshot]));
     expect(listSnapshotIds().sort()).toEqual([before.restic.snapshot, after.restic.snapshot].sort());
