@@ -11,6 +11,9 @@ import type { ResticHelper, RunOptions } from './restic-helper.ts';
 const ENTRY_FORMAT = '%y %s %b %n %U %G %m %C@\\0';
 /** find prints a path only after the entry of a device, a socket, or a file that changed in the requested period. */
 const PATH_FORMAT = '/%P\\0';
+/** The last record of a complete list. */
+const END_RECORD = 'end';
+const MAX_SCANS = 3;
 const MAX_RECORD_LENGTH = 64 * 1024;
 const MAX_SOCKETS = 1_000;
 const MAX_OWNERS = 65_536;
@@ -60,13 +63,30 @@ export function toResticExcludes(globs: readonly string[]): readonly string[] | 
   return globs.map((glob) => `--exclude=${[TREE_ROOT, ...splitGlob(glob).map(translate)].join('/')}`);
 }
 
+const createScanFault = (helper: ResticHelper, problem: string): Fault =>
+  new Fault('PAYLOAD_FAILED', `cannot scan ${helper.displayName}: ${problem}`);
+
+/**
+ * Docker drops the output that it has not passed on two seconds after a command's end, and still reports success. A busy
+ * node can therefore cut the list short. The scan is then repeated, so `onFile` may get a file twice.
+ */
 export async function scanPlace(helper: ResticHelper, options: ScanOptions): Promise<PlaceScan> {
+  for (let count = 0; count < MAX_SCANS; count++) {
+    const scan = await scanOnce(helper, options);
+    if (scan) return scan;
+  }
+  throw createScanFault(helper, 'the list of its files is incomplete');
+}
+
+/** Returns null if the list is incomplete. */
+async function scanOnce(helper: ResticHelper, options: ScanOptions): Promise<PlaceScan | null> {
   const scan: PlaceScan = {
     ...{ entryCount: 0, contentBytes: 0, readBytes: 0, plainBytes: 0, root: null, hasSetuid: false },
     ...{ firstDevice: null, sockets: [], owners: { uid: new Set(), gid: new Set() }, digest: '' },
   };
   const hash = createHash('sha256');
   let [rest, lastType, lastSize] = ['', '', 0];
+  let hasEnded = false;
 
   function addEntry(record: string): string {
     const [type = '', size, blocks, links, uid, gid, mode = '', ctime] = record.split(' ');
@@ -95,19 +115,21 @@ export async function scanPlace(helper: ResticHelper, options: ScanOptions): Pro
     return '';
   }
 
-  const failedFault = (problem: string): Fault =>
-    new Fault('PAYLOAD_FAILED', `cannot scan ${helper.displayName}: ${problem}`);
   function onOutput(chunk: Buffer): void {
     const records = (rest + chunk.toString('latin1')).split('\0');
     rest = records.pop()!;
-    if (rest.length > MAX_RECORD_LENGTH) throw failedFault(`a path is longer than ${MAX_RECORD_LENGTH} bytes`);
+    if (rest.length > MAX_RECORD_LENGTH)
+      throw createScanFault(helper, `a path is longer than ${MAX_RECORD_LENGTH} bytes`);
+    if (records.at(-1) === END_RECORD) {
+      hasEnded = true;
+      records.pop();
+    }
     hash.update(records.map((record) => (record.startsWith('/') ? addPath(record) : addEntry(record))).join(''));
   }
   await helper.read(buildFindCommand(options), options, onOutput, (line) =>
     line.endsWith(': No such file or directory'),
   );
-  if (rest !== '' || scan.entryCount === 0 || !Number.isFinite(scan.plainBytes))
-    throw failedFault('the list of its files is incomplete');
+  if (!hasEnded || scan.entryCount === 0 || !Number.isFinite(scan.plainBytes)) return null;
   const [contentBytes, plainBytes] = [Math.round(scan.contentBytes), Math.round(scan.plainBytes)];
   return { ...scan, contentBytes, plainBytes, digest: hash.digest('hex') };
 }
@@ -122,8 +144,10 @@ function buildFindCommand({ exclude, changed }: ScanOptions): readonly string[] 
   const isChanged = changed
     ? ['-o', '-type', 'f', '-newerct', toDate(changed.fromMs), '!', '-newerct', toDate(changed.toMs)]
     : [];
+  // find reaches its second starting point after all of the data, and prints only the end of the list for it.
+  const end = ['-path', '/', '-printf', `${END_RECORD}\\0`, '-prune', '-o'];
   return [
-    ...['find', TREE_ROOT, '-ignore_readdir_race', ...pruned, '-printf', ENTRY_FORMAT],
+    ...['find', TREE_ROOT, '/', '-ignore_readdir_race', ...end, ...pruned, '-printf', ENTRY_FORMAT],
     ...['(', '-type', 'b', '-o', '-type', 'c', '-o', '-type', 's', ...isChanged, ')', '-printf', PATH_FORMAT],
   ];
 }
