@@ -5,6 +5,9 @@ import type { Reporter, TestModule, Vitest } from 'vitest/node';
 import { Inputs } from './inputs.ts';
 import { type FileResult, hasPassed, readResult, saveResult } from './results.ts';
 
+/** Vitest prints the failures only when the run ends, so after a kill the saved text is all there is. */
+const MAX_FAILURE_LENGTH = 20_000;
+
 interface TestError {
   readonly message?: string;
   /** For an error outside any test, such as an unhandled rejection, the file in whose process it happened. */
@@ -19,9 +22,7 @@ interface StartedFile extends Pick<FileResult, 'inputs' | 'hasFailedBefore'> {
 }
 
 const describeFailure = (title: string, errors: readonly TestError[]): string =>
-  stripVTControlCharacters(`${title}: ${errors.map(({ message }) => message).join(' ')}`)
-    .replace(/\s+/g, ' ')
-    .slice(0, 600);
+  stripVTControlCharacters(`${title}: ${errors.map(({ message }) => message).join(' ')}`).slice(0, MAX_FAILURE_LENGTH);
 
 export class ResultRecorder implements Reporter {
   readonly #root: string;

@@ -10,7 +10,7 @@ export interface FileResult {
   readonly seconds: number;
   readonly passed: number;
   readonly skipped: number;
-  /** One line for each failure. The file has passed if there is none. */
+  /** The message of each failure. The file has passed if there is none. */
   readonly failures: readonly string[];
   /** Whether an earlier run with the same inputs failed. */
   readonly hasFailedBefore: boolean;

@@ -75,7 +75,7 @@ function printSummary(results: ReadonlyMap<string, FileResult | null>): number {
   const rerun = [...results].flatMap(([file, result]) => (hasPassed(result) && result.hasFailedBefore ? file : []));
   const sum = (key: 'passed' | 'skipped'): number =>
     [...results.values()].reduce((total, result) => total + (result?.[key] ?? 0), 0);
-  for (const failure of failures) console.log(`failed: ${failure}`);
+  for (const failure of failures) console.log(`failed: ${failure.replace(/\s+/g, ' ').slice(0, 600)}`);
   for (const file of rerun) console.log(`passed only on a rerun: ${file}`);
   if (sum('skipped') > 0) console.log(`${sum('skipped')} not run (skipped or todo)`);
   console.log(
