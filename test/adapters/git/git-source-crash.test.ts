@@ -47,16 +47,17 @@ describe('after a crash', () => {
           release = resolve;
         }),
       };
-      const child = start(`${server.url}/fleet`);
-      await waitForOutput(child);
       const waiting = server.requests.length;
-      for (let tries = 0; server.requests.length === waiting && tries < 300; tries += 1) {
-        await new Promise((resolve) => setTimeout(resolve, 10));
-      }
+      const child = start(`${server.url}/fleet`);
+      const readOwners = (): { child: { pid: number } }[] =>
+        readdirSync(join(mirror, 'windlass-owners')).map((name) =>
+          JSON.parse(readFileSync(join(mirror, 'windlass-owners', name), 'utf8')),
+        );
+      await expect.poll(() => server.requests.length).toBeGreaterThan(waiting);
+      // git can reach the server before its parent has recorded it.
+      await expect.poll(readOwners).toMatchObject([{ child: { pid: expect.any(Number) } }]);
       await kill(child);
-      const [owner] = readdirSync(join(mirror, 'windlass-owners')).map(
-        (name) => JSON.parse(readFileSync(join(mirror, 'windlass-owners', name), 'utf8')) as { child: { pid: number } },
-      );
+      const [owner] = readOwners();
       expect(() => process.kill(owner!.child.pid, 0)).not.toThrow();
       for (const leftover of [
         'refs/windlass/fetched.lock',
