@@ -38,6 +38,8 @@ export interface ApplyResult {
   readonly kept?: readonly { readonly stack: string; readonly until: string; readonly takes: string }[];
   readonly failures: Readonly<Record<string, Pick<Fault, 'code' | 'message' | 'data'>>>;
   readonly leftOut: Readonly<Record<string, SkippedStack>>;
+  /** The rollbacks that the plan found in effect, by stack. Absent if there were none. */
+  readonly rollbacks?: NonNullable<PlanView['rollbacks']>;
 }
 
 export interface ApplySummary {
@@ -71,11 +73,11 @@ export async function apply(
   if (view.rejection) return { result: null, details: { view, summary: null } };
   if (hasChanges(view)) await confirm();
   updateBlockedStatuses(ctx, view);
-  const leftOut = listSkippedStacks(view);
+  const undeployed = { leftOut: listSkippedStacks(view), ...(view.rollbacks && { rollbacks: view.rollbacks }) };
   if (!hasWork(view)) {
     await acceptWithoutDeploy(ctx, view);
     await recordCurrentNeeds(ctx);
-    return { result: { runs: [], removed: [], failures: {}, leftOut }, details: { view, summary: null } };
+    return { result: { runs: [], removed: [], failures: {}, ...undeployed }, details: { view, summary: null } };
   }
   const execution = await applyPlan(ctx, view, { ...call, ...options });
   await recordCurrentNeeds(ctx);
@@ -92,7 +94,7 @@ export async function apply(
       failures: Object.fromEntries(
         [...failures].map(([name, { code, message, data }]) => [name, { code, message, data }]),
       ),
-      leftOut,
+      ...undeployed,
     },
     details: { view, summary: summarise(view, execution) },
   };

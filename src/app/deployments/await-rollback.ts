@@ -31,17 +31,23 @@ export type RollbackEnd =
   /** `unfinished` means that the wait has ended, but the rollback may still succeed. */
   | { readonly outcome: 'failed' | 'unfinished'; readonly message: string };
 
-export async function awaitRollback(
+export function awaitRollback(ctx: OperationContext, input: AwaitRollbackInput, call: Call): Promise<RollbackEnd> {
+  return awaitRollbackSince(ctx, input, call, 0);
+}
+
+/** Ignores the attempts that ended before `sinceMs`. */
+export async function awaitRollbackSince(
   ctx: OperationContext,
   { stack, to: target, timeoutMs }: AwaitRollbackInput,
   { stop, note }: Call,
+  sinceMs: number,
 ): Promise<RollbackEnd> {
   const { deps } = ctx;
   await requireStack(ctx, stack);
   if (!findController(ctx)) return { outcome: 'queued' };
   // The record of a rollback that only changes images is gone as soon as it has succeeded.
   const rollback = readRollback(deps, stack);
-  const askedAtMs = rollback?.request?.atMs ?? 0;
+  const askedAtMs = Math.max(rollback?.request?.atMs ?? 0, sinceMs);
   const to = target ?? rollback?.instead;
   if (to === undefined) throw new Fault('NOT_FOUND', `stack ${stack} has no rollback to wait for`);
   const deadlineMs = deps.clock.nowMs() + timeoutMs;

@@ -66,6 +66,19 @@ export interface PlanOutline {
   readonly digest: string;
   readonly closedWindows?: Readonly<Record<string, string>> | undefined;
   readonly reviews?: readonly NamedReview[] | undefined;
+  readonly rollbacks?: Readonly<Record<string, PlannedRollback>> | undefined;
+}
+
+/** A rollback that keeps git's version of a stack out. */
+export interface PlannedRollback {
+  /** The commit that the rollback returns to. */
+  readonly to: string;
+  /** The last commit that changed the stack in git, which is not deployed. */
+  readonly waiting: { readonly id: string; readonly subject: string };
+  /** Whether only `windlass resume` ends the rollback. */
+  readonly isHeld: boolean;
+  /** Whether `waiting` has a newer version than the rejected one, so that only the rollback's hold keeps it out. */
+  readonly hasFix: boolean;
 }
 
 /** The stacks that a plan reports on one by one. */

@@ -9,7 +9,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { PlanView } from './plan.ts';
 import { countChanges } from './plan-changes.ts';
-import { listActiveStacks } from './plan-outline.ts';
+import { listActiveStacks, type PlannedRollback } from './plan-outline.ts';
 
 export type FaultSummary = Pick<Fault, 'code' | 'message'>;
 
@@ -23,6 +23,8 @@ interface ComparedStack extends Pick<StackDiff, 'changes' | 'untouched' | 'warni
   readonly desired: string;
   readonly hooks: readonly HookPreview[];
   readonly held?: Hold;
+  /** Set if the stack is compared with the target of a rollback, and not with git's version. */
+  readonly rollback?: PlannedRollback;
 }
 
 export type PlannedStack = { readonly stack: string; readonly project: string; readonly node: string } & (
@@ -104,6 +106,7 @@ export function toPlanResult(view: PlanView): PlanResult {
         };
       const { situation, changes, untouched, warnings } = stack.diff;
       const hold = view.held.get(stack.name);
+      const rollback = view.rollbacks?.[stack.name];
       return {
         ...identity,
         state: situation,
@@ -113,6 +116,7 @@ export function toPlanResult(view: PlanView): PlanResult {
         desired: stack.resolved.desired.digest,
         hooks: view.hooks.get(stack.name) ?? [],
         ...(hold ? { held: hold } : {}),
+        ...(rollback && { rollback }),
       };
     }),
     unreachable: Object.fromEntries(

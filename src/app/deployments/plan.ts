@@ -22,9 +22,10 @@ import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { listDeployWindows } from '../../operations/reconcile/stack-facts.ts';
 import { previewHooksWithStops } from '../../operations/rehearse/preview-stops.ts';
-import type { StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
+import { getEvaluatedStack, type StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { findLastChange, summarizeCommit } from '../../operations/source/last-change.ts';
 import { listInventory, listUndeclared } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -32,7 +33,7 @@ import { requireNode } from '../nodes/node-fault.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
 import { HeadStart } from './head-start.ts';
 import { planNodes } from './plan-nodes.ts';
-import type { NamedReview } from './plan-outline.ts';
+import type { NamedReview, PlannedRollback } from './plan-outline.ts';
 import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
@@ -69,6 +70,8 @@ export interface PlanView extends SelectedWork {
   readonly digest: string;
   /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
   readonly closedWindows?: Readonly<Record<string, string>>;
+  /** The rollback of each stack that has one in effect. Absent if there are none. */
+  readonly rollbacks?: Readonly<Record<string, PlannedRollback>>;
   /** The stacks with risks or changed settings. Only `addReviews` sets it. */
   readonly reviews?: readonly NamedReview[];
 }
@@ -176,7 +179,26 @@ export async function createPlan(
     handovers,
     digest,
     ...(await describeClosedWindows(ctx, snapshot, work, prune ? prunePlan.removable : [])),
+    ...(await describeRollbacks(ctx, snapshot, evaluations)),
   };
+}
+
+async function describeRollbacks(
+  ctx: OperationContext,
+  { fleet, revision: { commit } }: FleetSnapshot,
+  evaluations: readonly StackEvaluation[],
+): Promise<Pick<PlanView, 'rollbacks'>> {
+  const rollbacks: Record<string, PlannedRollback> = {};
+  for (const { name, snapshot, rolledBackFrom } of evaluations.flatMap((one) => getEvaluatedStack(one) ?? [])) {
+    if (!rolledBackFrom) continue;
+    const { isHeld = false, hasFix = false } = rolledBackFrom;
+    // The search for a stack's last change passes over the commits that change only jobs.
+    const isJobOnly = ctx.deps.state.stack.rollbacks.get(name)?.jobs !== undefined;
+    const change = await (isJobOnly ? summarizeCommit(ctx.deps, commit) : findLastChange(ctx, fleet, name, commit));
+    const waiting = { id: change?.id ?? commit, subject: change?.subject ?? '' };
+    rollbacks[name] = { to: snapshot.revision.commit, waiting, isHeld, hasFix };
+  }
+  return Object.keys(rollbacks).length > 0 ? { rollbacks } : {};
 }
 
 async function describeClosedWindows(

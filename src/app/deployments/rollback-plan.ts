@@ -6,6 +6,7 @@ import { digestParts } from '../../core/render/content-digests.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
+import { isAncestryFault } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
 import { findPostponingHold } from '../../operations/deploy/rollback.ts';
@@ -54,6 +55,8 @@ export interface RollbackPlan extends StackInput {
    * deployed.
    */
   readonly isInPlace?: true;
+  /** Set if the rollback changes no container, but only the stack's jobs or hooks. */
+  readonly keepsContainers?: true;
   /** Set if the stack's last rollback lasts until the stack is resumed, which then applies to this one too. */
   readonly staysHeld?: true;
   /** Says that the stack's deploy window is closed. The rollback goes ahead all the same. */
@@ -63,28 +66,30 @@ export interface RollbackPlan extends StackInput {
 
 export interface PreparedRollback {
   readonly plan: RollbackPlan;
-  /** The newest commit at the time of the plan. Its version of the stack is the one to reject. */
+  /** The commit that is in effect at the time of the plan. Its version of the stack is the one to reject. */
   readonly newest: FleetSnapshot;
 }
 
 /**
- * Plans a rollback from the commits that were last fetched. Throws if the newest commit is rejected, if there is no
- * target, or if the target cannot be deployed.
+ * Plans a rollback from the commits that were last fetched. Throws if the newest commit lacks a signature, if
+ * there is no target, or if the target cannot be deployed.
  */
 export async function prepareRollback(ctx: OperationContext, { stack, to }: RollbackInput): Promise<PreparedRollback> {
-  const { source } = ctx.deps;
   await requireStack(ctx, stack);
-  const newest = await ctx.reader.read((await source.tip()) ?? (await source.fetch()));
-  const rejection = await checkRevision(ctx, newest.revision.commit);
-  if (rejection) throw rejection;
+  const newest = await readNewest(ctx);
   const commit = to && (await completeCommitId(ctx, stack, newest.revision.commit, to));
   const { leaves, isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, commit);
   if (evaluation.kind === 'refused') throw evaluation.fault;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
 
+  const isInPlace = !evaluation.attempt && isRecorded(evaluation, evaluation.applied);
+  const isJobOnly = !isInPlace && !evaluation.attempt && evaluation.diff.changes.length === 0;
   // A commit that cannot be read is described by its ID alone. A force push may have removed the deployed commit.
   const orBare = (id: string, commit: CommitSummary | null) => commit ?? { id, subject: '', author: '', url: null };
-  const describeChange = async (id: string) => orBare(id, await findLastChange(ctx, newest.fleet, stack, id));
+  // The search for a stack's last change passes over the commits that change only jobs.
+  const findChange = (id: string) =>
+    isJobOnly ? summarizeCommit(ctx.deps, id) : findLastChange(ctx, newest.fleet, stack, id);
+  const describeChange = async (id: string) => orBare(id, await findChange(id));
   const target = evaluation.snapshot.revision.commit;
   const declared = newest.fleet.stacks.get(stack) ?? evaluation.stack;
   const closedWindow = describeClosedWindow(
@@ -102,12 +107,24 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
     hooks,
     hold: findPostponingHold(ctx.deps, declared),
     ...(findRestoredHold(ctx.deps, stack) && { replacesRestore: true }),
-    ...(!evaluation.attempt && isRecorded(evaluation, evaluation.applied) && { isInPlace: true }),
+    ...(isInPlace && { isInPlace }),
+    ...(isJobOnly && { keepsContainers: true }),
     ...(readRollback(ctx.deps, stack)?.isHeld && { staysHeld: true }),
     ...(closedWindow && { closedWindow }),
     digest: digestRollback(evaluation, newest),
   };
   return { plan, newest };
+}
+
+/** Reads git's newest commit. After a force push that nobody has accepted, the last accepted commit stays in effect. */
+async function readNewest(ctx: OperationContext): Promise<FleetSnapshot> {
+  const { source, state } = ctx.deps;
+  const tip = (await source.tip()) ?? (await source.fetch());
+  const rejection = await checkRevision(ctx, tip);
+  if (!rejection) return ctx.reader.read(tip);
+  const accepted = state.source.acceptedCommits.get(source.spec.name);
+  if (!isAncestryFault(rejection) || accepted === null || (await checkRevision(ctx, accepted))) throw rejection;
+  return ctx.reader.read(accepted);
 }
 
 /** Throws PLAN_STALE unless the rollback is still the one with this digest. */

@@ -6,6 +6,7 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordManualRollback } from '../../operations/deploy/rollback.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { Call, ConfirmedCall, Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
@@ -46,17 +47,26 @@ export async function rollBackStack(
   });
   if (await notifyController(ctx, stack, false, call.trigger))
     return { result: { stack, to, by: 'controller' }, details: null };
+  const { runs, ...details } = await deployRollback(ctx, stack, newest, call, plan.isInPlace);
+  return { result: { stack, to, by: 'this process', runs }, details };
+}
+
+/** Deploys a recorded rollback in this process. `isInPlace` tells that its target runs already. */
+export async function deployRollback(
+  ctx: OperationContext,
+  stack: string,
+  newest: FleetSnapshot,
+  call: Call,
+  isInPlace = false,
+): Promise<LocalRollback & { readonly runs: readonly RunRecord[] }> {
   const view = await createPlan(ctx, [stack], { followsLocalTags: false, commit: newest.revision.commit });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
   const [evaluation] = view.evaluations.filter(({ name }) => name === stack);
-  // The target may have become undeployable since the preview. If it already runs (`isInPlace`), an error concerns only
-  // the version in git, and does not fail the rollback.
-  if (evaluation?.kind === 'refused' && !plan.isInPlace) throw evaluation.fault;
-  if (evaluation?.kind === 'invalid' && !plan.isInPlace) throw new InvalidStack(evaluation.diagnostics);
-  return {
-    result: { stack, to, by: 'this process', runs: outcome?.runs ?? [] },
-    details: { failures, hold: view.held.get(stack) ?? null },
-  };
+  // The target may have become undeployable since the preview. If it already runs, an error concerns only the version
+  // in git, and does not fail the rollback.
+  if (evaluation?.kind === 'refused' && !isInPlace) throw evaluation.fault;
+  if (evaluation?.kind === 'invalid' && !isInPlace) throw new InvalidStack(evaluation.diagnostics);
+  return { runs: outcome?.runs ?? [], failures, hold: view.held.get(stack) ?? null };
 }
 
 /**

@@ -34,6 +34,7 @@ export interface PlanDetailsJson
     | 'digest'
     | 'reviews'
     | 'closedWindows'
+    | 'rollbacks'
   > {
   readonly evaluations: readonly StackOutline<FaultJson>[];
   /** Indexes of `evaluations`. */
@@ -117,6 +118,7 @@ export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): 
     digest: view.digest,
     reviews: view.reviews,
     closedWindows: view.closedWindows,
+    rollbacks: view.rollbacks,
     steps,
     hasWork,
   };

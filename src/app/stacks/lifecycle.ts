@@ -15,6 +15,7 @@ import { requireEvaluation } from '../deployments/diff.ts';
 import { createPlan } from '../deployments/plan.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
+import { type ReplacedRelease, replaceRejectedRelease } from './start-rolled-back.ts';
 
 export interface RunStateInput extends StackInput {
   readonly action: LifecycleAction;
@@ -29,6 +30,8 @@ export interface RunStateResult extends StackInput {
   readonly containers: readonly string[];
   /** The reason why the services' post_start and pre_stop hooks were skipped, if they were. */
   readonly unhooked?: string;
+  /** Set if a start has not started the containers, because they were those of a release that was rolled back. */
+  readonly replaced?: ReplacedRelease;
 }
 
 export interface ScaleInput extends Omit<RunStateInput, 'action' | 'service'> {
@@ -43,9 +46,11 @@ export interface ScaleResult extends StackInput {
 export async function changeRunState(
   ctx: OperationContext,
   { stack, action, service, withoutData }: RunStateInput,
-  { signal }: Call,
+  call: Call,
 ): Promise<RunStateResult> {
   await requireStack(ctx, stack);
+  const replaced = action === 'start' ? await replaceRejectedRelease(ctx, stack, call) : null;
+  if (replaced) return { stack, act: action, containers: [], replaced };
   if (action !== 'start' && !withoutData) {
     const command =
       action === 'stop'
@@ -54,7 +59,7 @@ export async function changeRunState(
     const services = service === undefined ? undefined : [service];
     await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command, services);
   }
-  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, signal, service);
+  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, call.signal, service);
   await notifyController(ctx, stack);
   return { stack, act: action, containers, ...(unhooked === null ? {} : { unhooked }) };
 }

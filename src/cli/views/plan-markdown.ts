@@ -9,7 +9,7 @@ import { formatBackupStops } from '../../core/plan/backup-stops.ts';
 import { plural } from '../../core/plural.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Io } from '../io.ts';
-import { formatClosedWindows, formatHold, formatRetainedStack } from './plan.ts';
+import { describePlannedRollback, formatClosedWindows, formatHold, formatRetainedStack } from './plan.ts';
 
 const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
   severity: 'error',
@@ -75,7 +75,11 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline):
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   if (view.dormant?.length) warnings.push(`suspended, and never deployed: ${view.dormant.join(', ')}`);
   warnings.push(...formatClosedWindows(view));
-  const inSync = listActiveStacks(view).length - stacks.length;
+  const rollbacks = Object.entries(view.rollbacks ?? {});
+  for (const [stack, rollback] of rollbacks)
+    warnings.push(`${stack} is ${describePlannedRollback(stack, rollback).join('; ')}`);
+  const reported = new Set([...stacks.map(({ name }) => name), ...rollbacks.map(([name]) => name)]);
+  const inSync = listActiveStacks(view).length - reported.size;
   const report = {
     stacks: [...stacks, ...reportRemovals(view)].map((stack) => ({
       ...view.reviews?.find(({ name }) => name === stack.name),

@@ -4,6 +4,7 @@ import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts'
 import {
   type HandoverOutline,
   listActiveStacks,
+  type PlannedRollback,
   type PlanOutline,
   type Waiting,
 } from '../../app/deployments/plan-outline.ts';
@@ -19,6 +20,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
@@ -36,6 +38,11 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     if (view.unknown.includes(stack.name)) continue;
     const hold = view.held.get(stack.name);
     const settings = formatSettings(io, view, stack.name);
+    const rollback = view.rollbacks?.[stack.name];
+    if (rollback) {
+      const [state, waiting] = describePlannedRollback(stack.name, rollback);
+      lines.push(`${io.paint('bold', stack.name)}: ${state}`, `    ${io.paint('yellow', waiting)}`, '');
+    }
     if (stack.kind === 'invalid')
       for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
         lines.push(formatDiagnostic(io, diagnostic), '');
@@ -44,7 +51,7 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
       lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
     } else if (stack.diff.changes.length === 0 && stack.diff.warnings.length === 0) {
       if (settings.length > 0) lines.push(`${io.paint('bold', stack.name)}: settings changed`, ...settings, '');
-      else inSync++;
+      else if (!rollback) inSync++;
       if (view.work.includes(stack) && stack.attempt)
         lines.push(
           `${io.paint('bold', stack.name)}: finish the last deploy (wait until it is stable)`,
@@ -113,6 +120,16 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
   return lines.join('\n');
 }
 
+/** Returns the stack's state, and what the commit in git waits for. */
+export function describePlannedRollback(stack: string, rollback: PlannedRollback): readonly [string, string] {
+  const { to, waiting, isHeld, hasFix } = rollback;
+  const commit = `commit ${shortenRevision(waiting.id)}${waiting.subject && ` (${oneLine(waiting.subject)})`}`;
+  const resume = `\`windlass resume ${stack}\``;
+  const state = `rolled back to ${shortenRevision(to)}`;
+  if (hasFix) return [state, `${commit} changes the stack, but the rollback's hold keeps it out until ${resume}`];
+  return [state, `${commit} waits ${isHeld ? 'until' : 'for a fix in git, or until'} ${resume}`];
+}
+
 export const formatClosedWindows = ({ closedWindows = {} }: PlanOutline): string[] =>
   [...Map.groupBy(Object.keys(closedWindows).sort(), (stack) => closedWindows[stack])].map(
     ([closed, stacks]) => `${stacks.join(', ')}: ${closed}; the controller waits, but \`windlass apply\` goes ahead`,
@@ -178,6 +195,8 @@ function formatSummary(view: PlanOutline): string {
     ({ kind, name }) => view.dormant?.includes(name) || (kind === 'evaluated' && view.held.has(name)),
   ).length;
   if (held > 0) parts.push(`${held} held`);
+  const rolledBack = Object.keys(view.rollbacks ?? {}).length;
+  if (rolledBack > 0) parts.push(`${rolledBack} rolled back`);
   if (view.waiting.size > 0) parts.push(`${view.waiting.size} waiting for a deploy window`);
   const withErrors = listActiveStacks(view).filter(
     (stack) => stack.kind !== 'evaluated' && !view.unknown.includes(stack.name),

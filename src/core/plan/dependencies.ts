@@ -151,6 +151,8 @@ export function orderStacks(
   deploying: readonly { readonly name: string; readonly dependencies: readonly Dependency[] }[],
 ): readonly (readonly string[])[] {
   const edges = new Map([...declarations].map(([name, stack]) => [name, [...listDeclaredDependencies(stack)]]));
+  // A stack can be rolled back while its declaration is invalid.
+  for (const { name } of deploying) if (!edges.has(name)) edges.set(name, []);
   for (const { name, dependencies } of deploying)
     for (const { stack, kind } of dependencies) if (kind !== 'declared') edges.get(name)?.push(stack);
   const { layers, cycles } = sortIntoLayers(edges);

@@ -10,12 +10,17 @@ export interface DeployedVersion {
   readonly images?: ImagePins;
   /** The services that had completed at the end of the deploy. */
   readonly completed?: readonly string[];
+  /** Set if only its jobs tell this version from the one before: the commit that changed them. */
+  readonly jobsRevision?: string;
 }
 
 const MAX_VERSIONS = 10;
 
-export const isSameVersion = (left: DeployedVersion, right: DeployedVersion): boolean =>
+const hasSameServices = (left: DeployedVersion, right: DeployedVersion): boolean =>
   left.digest === right.digest && (!left.images || !right.images || haveSameImages(left.images, right.images));
+
+export const isSameVersion = (left: DeployedVersion, right: DeployedVersion): boolean =>
+  hasSameServices(left, right) && left.jobsRevision === right.jobsRevision;
 
 export function addVersion(versions: readonly DeployedVersion[], added: DeployedVersion): readonly DeployedVersion[] {
   const [newest, ...older] = versions;
@@ -23,14 +28,15 @@ export function addVersion(versions: readonly DeployedVersion[], added: Deployed
 }
 
 /**
- * Returns -1 if the list lacks the version. Without an exact match, the same digest or else the same commit will do,
+ * Returns -1 if the list lacks the version. Without an exact match, the same commit or else the same digest will do,
  * because an image may have been rebuilt or a secret changed since the deploy.
  */
 export function findVersionIndex(versions: readonly DeployedVersion[], wanted: DeployedVersion): number {
   const indexes = [
-    versions.findIndex((version) => isSameVersion(version, wanted)),
-    versions.findIndex(({ digest }) => digest === wanted.digest),
+    versions.findIndex((version) => version.revision === wanted.revision && hasSameServices(version, wanted)),
     versions.findIndex(({ revision }) => revision === wanted.revision),
+    versions.findIndex((version) => hasSameServices(version, wanted)),
+    versions.findIndex(({ digest }) => digest === wanted.digest),
   ];
   return indexes.find((index) => index >= 0) ?? -1;
 }
@@ -48,5 +54,7 @@ export function returnToVersion(
   target: DeployedVersion,
 ): readonly DeployedVersion[] | null {
   const index = findVersionIndex(versions, target);
-  return index < 0 ? null : [target, ...rejectNewerVersions(versions, index).slice(1)];
+  if (index < 0) return null;
+  const [found, ...older] = rejectNewerVersions(versions, index);
+  return [{ ...target, ...(found?.jobsRevision && { jobsRevision: found.jobsRevision }) }, ...older];
 }

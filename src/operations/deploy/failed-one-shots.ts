@@ -9,6 +9,7 @@ import type { StepContext } from '../../engine/step.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { bringsNewValues } from '../hooks/due-phases.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { stopService } from '../runtime/compose/stop-service.ts';
 import { findDeployedVersion } from './version-history.ts';
@@ -27,7 +28,7 @@ function listProvenOneShots(deps: Dependencies, { name, snapshot, resolved }: Ev
 export const mayFail = (deps: Dependencies, evaluated: EvaluatedStack, service: string): boolean =>
   evaluated.excusableOneShots?.includes(service) ??
   (evaluated.rolledBackFrom !== null &&
-    deps.store.attempt(evaluated.name)?.operation === 'rollback' &&
+    (deps.store.attempt(evaluated.name)?.operation === 'rollback' || bringsNewValues(evaluated)) &&
     listProvenOneShots(deps, evaluated).includes(service));
 
 /**

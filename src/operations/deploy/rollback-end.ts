@@ -66,8 +66,10 @@ export async function endRollback(ctx: OperationContext, evaluated: EvaluatedSta
   const effect = await findRollbackEnd(ctx, evaluated);
   const isByCommit =
     effect !== null &&
-    (await ctx.versions.compare(stack, rollback.revision, revision, { areTrusted: true })) !== 'same';
-  const change = isByCommit ? await findLastChange(ctx, snapshot.fleet, stack, revision) : null;
+    (rollback.jobs !== undefined ||
+      (await ctx.versions.compare(stack, rollback.revision, revision, { areTrusted: true })) !== 'same');
+  const change =
+    isByCommit && rollback.jobs === undefined ? await findLastChange(ctx, snapshot.fleet, stack, revision) : null;
   // The operator may have asked for another rollback in the meantime.
   if (readRollback(ctx.deps, stack)?.request?.atMs !== rollback.request?.atMs) return;
   if (effect !== null) {

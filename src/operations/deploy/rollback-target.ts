@@ -12,7 +12,6 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { isCommitLost } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
-import { digestInputs } from '../reconcile/stack-versions.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { listDeployedVersions, toDeployedVersion } from './version-history.ts';
@@ -107,8 +106,7 @@ async function listCandidates(
   // If a revert in git is stuck on the old version's one-shot, that old version is the default target.
   const isStuckRevert = attempt.lastFault?.code === 'ONE_SHOT_FAILED' && attempt.digest !== current.digest;
   const reverted = isStuckRevert ? older.filter(({ digest }) => digest === attempt.digest) : [];
-  const isLost = (await readInputs(ctx, stack, current)) === null;
-  return [...reverted, ...(isLost ? [] : [current]), ...older];
+  return [...reverted, ...((await isLost(ctx, current)) ? [] : [current]), ...older];
 }
 
 /**
@@ -123,25 +121,34 @@ async function listOlderVersions(
 ): Promise<readonly DeployedVersion[]> {
   const [left, ...older] = rejectNewerVersions(versions, index);
   if (!left) return [];
-  const leftInputs = await readInputs(ctx, stack, left);
-  for (const [position, version] of older.entries()) {
-    const inputs = await readInputs(ctx, stack, version);
-    // A rollback does not bring back a secret or host file, so a version that differs only in one is no step back.
-    const isSame = version.digest === left.digest ? isSameVersion(version, left) : inputs === leftInputs;
-    if (inputs !== null && !isSame) return older.slice(position);
-  }
+  for (const [position, version] of older.entries())
+    if (!(await isLost(ctx, version)) && (await isStepBack(ctx, stack, left, version))) return older.slice(position);
   return [];
 }
 
+/** A rollback does not bring back a secret or host file, so a version that differs only in one is no step back. */
+async function isStepBack(
+  { versions }: OperationContext,
+  stack: string,
+  left: DeployedVersion,
+  older: DeployedVersion,
+): Promise<boolean> {
+  if (older.digest === left.digest) return !isSameVersion(older, left);
+  const isSame = async (onlyJobs: boolean): Promise<boolean> =>
+    (await versions.compare(stack, older.revision, left.revision, { areTrusted: true, onlyJobs })) === 'same';
+  return !(await isSame(false)) || !(await isSame(true));
+}
+
 /**
- * Returns a digest of the stack's inputs in that commit, or null if the commit is lost, as after a force push. Any
- * other error of git is thrown, so that it cannot make the rollback choose another target.
+ * Whether the version's commit is lost, as after a force push. Any other error of git is thrown, so that it cannot make
+ * the rollback choose another target.
  */
-async function readInputs(ctx: OperationContext, stack: string, { revision }: DeployedVersion): Promise<string | null> {
+async function isLost(ctx: OperationContext, { revision }: DeployedVersion): Promise<boolean> {
   try {
-    return digestInputs(await ctx.versions.readFleet(revision), stack);
+    await ctx.versions.readFleet(revision);
+    return false;
   } catch (error) {
-    if (isCommitLost(error, revision)) return null;
+    if (isCommitLost(error, revision)) return true;
     throw error;
   }
 }

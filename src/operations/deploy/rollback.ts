@@ -18,6 +18,7 @@ import { BLOCKING_STATES } from '../guards/blocking-states.ts';
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
+import { digestDeployedJobs } from '../jobs/deployed-jobs.ts';
 import { isRestoredHold } from '../reconcile/request-holds.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { concernsCommit } from '../reconcile/stack-versions.ts';
@@ -40,12 +41,15 @@ export async function recordAutomaticRollback(
   const { applied, images } = evaluated;
   if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault.code))
     return false;
+  // The stack is rolled back already, and no rollback brings back the earlier value of a secret or host file.
+  if (evaluated.rolledBackFrom && !hasImageUpdates(images)) return false;
   const isImageOnly = applied.desired.digest === evaluated.resolved.desired.digest;
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
+  if (!evaluated.rolledBackFrom) await pinRejected(ctx, evaluated.name, evaluated.snapshot);
   const existing = readRollback(ctx.deps, evaluated.name);
   // The operator has asked for this rollback while the deploy was failing.
   if (!evaluated.rolledBackFrom && (existing?.isHeld || (existing?.request && isRejectedBy(existing, evaluated))))
@@ -53,7 +57,7 @@ export async function recordAutomaticRollback(
   const { service } = fault.data;
   // If an image update fails while the stack is already rolled back, keep the existing record, so that the revision
   // that it rejected does not come back.
-  const earlier = isImageOnly && evaluated.rolledBackFrom ? existing : null;
+  const earlier = evaluated.rolledBackFrom ? existing : null;
   state.stack.rollbacks.put(evaluated.name, {
     ...(earlier ?? {
       digest: evaluated.resolved.desired.digest,
@@ -81,6 +85,10 @@ export async function recordAutomaticRollback(
   });
   return true;
 }
+
+/** Keeps the rejected commit, so that git's newest one can be compared with it even after a force push. */
+const pinRejected = ({ deps }: OperationContext, stack: string, { revision }: FleetSnapshot): Promise<void> =>
+  deps.source.pin(`stack-${stack}-rejected`, revision.commit);
 
 /**
  * Returns who asked for the rollback that this deploy carries out. The deploy's own trigger may not tell, because a
@@ -145,7 +153,8 @@ export async function recordManualRollback(
   const { from, commit, version } = await findRollbackTarget(ctx, stack, snapshot, to);
   await assertAcceptedTarget(ctx, snapshot, commit);
   const { stack: target } = await loadStackAtRevision(ctx, commit, stack);
-  const rejected = await describeRejected(ctx, stack, snapshot);
+  const rejected = await describeRejected(ctx, stack, snapshot, commit);
+  await pinRejected(ctx, stack, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
   assertNotRestoring(ctx.deps, stack);
   const earlier = version?.images && { digest: version.digest, images: version.images };
@@ -203,7 +212,8 @@ async function describeRejected(
   ctx: OperationContext,
   name: string,
   snapshot: FleetSnapshot,
-): Promise<Pick<RollbackRecord, 'digest' | 'ownDigest' | 'hooks'>> {
+  target: string,
+): Promise<Pick<RollbackRecord, 'digest' | 'ownDigest' | 'hooks' | 'jobs'>> {
   const { store } = ctx.deps;
   const stack = snapshot.fleet.stacks.get(name);
   try {
@@ -211,7 +221,11 @@ async function describeRejected(
     if (resolved) {
       const { desired } = resolved;
       const hooks = digestDeployHooks({ stack, snapshot, resolved });
-      return { digest: desired.digest, ownDigest: withoutInheritedDigests(desired).digest, hooks };
+      const rejected = { digest: desired.digest, ownDigest: withoutInheritedDigests(desired).digest, hooks };
+      const compare = (onlyJobs: boolean) =>
+        ctx.versions.compare(name, target, snapshot.revision.commit, { areTrusted: true, onlyJobs });
+      const undoesOnlyJobs = (await compare(false)) === 'same' && (await compare(true)) === 'changed';
+      return undoesOnlyJobs ? { ...rejected, jobs: digestDeployedJobs({ stack, snapshot, resolved }) } : rejected;
     }
   } catch (error) {
     if (!(error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error.code)))) throw error;

@@ -11,8 +11,10 @@ import {
   returnToVersion,
 } from '../../core/state/deployed-versions.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { deleteRollback, readRollback } from '../reconcile/wanted-version.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const MAX_SEARCHED_RUNS = 200;
 
@@ -50,11 +52,28 @@ export function keepDeployedVersions(deps: Dependencies, stack: string): void {
   if (applied) deployedVersions.put(stack, rebuildVersions(deps, applied));
 }
 
+/** Whether a deploy from git that leaves the services as they are changes the jobs that run outside a deploy. */
+export async function changesJobs(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  before: Applied,
+  after: Applied,
+): Promise<boolean> {
+  if (evaluated.rolledBackFrom || (before.hooks === after.hooks && before.jobInputs === after.jobInputs)) return false;
+  if (before.jobs === undefined && Object.keys(evaluated.stack.jobs).length === 0) return false;
+  const options = { areTrusted: true, onlyJobs: true };
+  return (await ctx.versions.compare(after.stack, before.revision, after.revision, options)) === 'changed';
+}
+
 /**
  * Updates the list of versions after a successful deploy. Call this before `after` is stored as the applied record, and
  * while the deploy's attempt still exists.
  */
-export async function recordDeployedVersion(deps: Dependencies, after: Applied, isNewVersion: boolean): Promise<void> {
+export async function recordDeployedVersion(
+  deps: Dependencies,
+  after: Applied,
+  change: 'services' | 'jobs' | null,
+): Promise<void> {
   const { stack } = after;
   const operation = deps.store.attempt(stack)?.operation;
   const versions = listDeployedVersions(deps, stack);
@@ -62,7 +81,9 @@ export async function recordDeployedVersion(deps: Dependencies, after: Applied, 
   let next: readonly DeployedVersion[];
   // A restore can still be undone after its deploy, so it changes the list only when it has finished.
   if (operation === 'restore' && versions.length > 0) next = versions;
-  else if (!isNewVersion || operation === 'heal')
+  else if (change === 'jobs')
+    next = addVersion(withoutRejected(deps, stack, versions), { ...version, jobsRevision: version.revision });
+  else if (change === null || operation === 'heal')
     next = returnToVersion(versions, version) ?? [version, ...versions.slice(1)];
   else if (operation === 'rollback')
     next = returnToVersion(versions, version) ?? [version, ...(await listAncestors(deps, versions, version.revision))];

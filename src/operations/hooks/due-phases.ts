@@ -9,12 +9,27 @@ import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { isHarmlessUpdate } from './harmless-update.ts';
 import { digestPhase } from './hooks-digest.ts';
+
+/**
+ * Whether the deploy gives new secrets or host files to a stack that is rolled back, and leaves its images as they
+ * are. Such a deploy runs no hooks: those of a rollback could undo a migration twice, and those of an update would run
+ * the old version's migration on the newer data.
+ */
+export function bringsNewValues({ rolledBackFrom, applied, resolved, images }: EvaluatedStack): boolean {
+  if (!rolledBackFrom?.isDone || !applied || hasImageUpdates(images)) return false;
+  const listImages = ({ services }: Desired): string =>
+    JSON.stringify(services.map(({ image, build }) => [image, build?.digest]));
+  return (
+    applied.desired.digest !== resolved.desired.digest && listImages(applied.desired) === listImages(resolved.desired)
+  );
+}
 
 /** The stored attempt's progress counts only if it was for the same desired state. */
 function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null): DeployFacts {
@@ -24,10 +39,10 @@ function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null):
   const isFirst = applied === null && attempt?.operation === 'install';
   const isApplied = applied?.desired.digest === resolved.desired.digest && !hasImageUpdates(images);
   // Once a rollback is recorded as applied, any further difference is drift.
-  const isInPlace = attempt === null && isApplied;
+  const isInPlace = (attempt === null && isApplied) || evaluated.rolledBackFrom?.isDone === true;
   const changedBy = findUnfinishedChange(attempt);
   return {
-    situation: evaluated.diff.situation,
+    situation: bringsNewValues(evaluated) ? 'drift' : evaluated.diff.situation,
     isRollback: evaluated.rolledBackFrom !== null && (hasImageUpdates(images) ? images.isRollback : !isInPlace),
     startedAs: (isRetry ? attempt?.operation : null) ?? (isFirst ? 'install' : null),
     completedPhases: listCompletedPhases(evaluated, attempt),

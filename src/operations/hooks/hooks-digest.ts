@@ -9,8 +9,9 @@ import type { HookPhase } from '../../core/hook/phase.ts';
 import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import { isWithin } from '../../core/paths.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
-import { renderHooks } from '../../core/render/hooks.ts';
+import { renderHooks, withJobsAsTest } from '../../core/render/hooks.ts';
 import { hasDumpJobs } from '../../core/spec/kinds/backup.ts';
+import { isStandalone } from '../../core/spec/kinds/job.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { type StackVersion, toStackVersion } from '../../core/state/stack-version.ts';
@@ -65,21 +66,40 @@ export function digestPhase(subject: Subject, phase: HookPhase): string {
 export const digestDeployHooks = (subject: Subject): string =>
   digestParts(...DEPLOY_PHASES.map((phase) => digestPhase(subject, phase)));
 
-/** `resolveJob` resolves the stack with the profiles of a service that only a job runs. */
-export async function computeStackVersion(
-  subject: Subject,
-  resolveJob: (service: string) => Promise<{ readonly desired: Desired }>,
-): Promise<StackVersion> {
-  const { stack, snapshot, resolved } = subject;
-  const actions = DEPLOY_PHASES.flatMap((phase) => renderHooks(stack, snapshot.fleet.stacks, phase).actions);
+/** Resolves the stack with the profiles of a service that only a job runs. */
+type ResolveJob = (service: string) => Promise<{ readonly desired: Desired }>;
+
+const listActions = ({ stack, snapshot }: Subject, phases: readonly HookPhase[]) =>
+  flattenActions(phases.flatMap((phase) => renderHooks(stack, snapshot.fleet.stacks, phase).actions));
+
+async function withJobServices(subject: Subject, phases: readonly HookPhase[], resolve: ResolveJob): Promise<Subject> {
   const jobServices = new Map<string, string>();
-  for (const action of flattenActions(actions)) {
+  for (const action of listActions(subject, phases)) {
     const service = action.kind === 'job' && action.job.context === 'container' ? action.job.service : null;
     if (service === null || jobServices.has(service)) continue;
-    if (resolved.desired.services.some(({ name }) => name === service)) continue;
-    jobServices.set(service, toStackVersion((await resolveJob(service)).desired, '').services.get(service) ?? '');
+    if (subject.resolved.desired.services.some(({ name }) => name === service)) continue;
+    jobServices.set(service, toStackVersion((await resolve(service)).desired, '').services.get(service) ?? '');
   }
-  return toStackVersion(resolved.desired, digestDeployHooks({ ...subject, jobServices }));
+  return { ...subject, jobServices };
+}
+
+export async function computeStackVersion(subject: Subject, resolveJob: ResolveJob): Promise<StackVersion> {
+  const hooks = digestDeployHooks(await withJobServices(subject, DEPLOY_PHASES, resolveJob));
+  return toStackVersion(subject.resolved.desired, hooks);
+}
+
+/** Hashes the jobs that can run outside a deploy, with their inputs. The stack's version does not cover them. */
+export async function computeJobsDigest(subject: Subject, resolveJob: ResolveJob): Promise<string> {
+  const hooked = listActions(subject, DEPLOY_PHASES).flatMap((action) =>
+    action.kind === 'job' ? action.job.name : [],
+  );
+  const jobs = Object.entries(subject.stack.jobs).filter(([name, job]) => isStandalone(job) || !hooked.includes(name));
+  const stack = withJobsAsTest(
+    subject.stack,
+    jobs.map(([name]) => name),
+  );
+  const inputs = digestPhase(await withJobServices({ ...subject, stack }, ['test'], resolveJob), 'test');
+  return digestParts(inputs, JSON.stringify(jobs.map(([, { manual, schedule }]) => [manual, schedule])));
 }
 
 const LINK_MODE = '120000';

@@ -1,9 +1,10 @@
 // What a deploy records about the jobs that run outside hooks, so that their status needs no git.
+import { digestParts } from '../../core/render/content-digests.ts';
 import { withJobsAsTest } from '../../core/render/hooks.ts';
 import { isStandalone } from '../../core/spec/kinds/job.ts';
 import type { Applied, AppliedJob } from '../../core/state/applied.ts';
 import { isSameSchedule } from '../../core/status/schedule.ts';
-import { digestPhase } from '../hooks/hooks-digest.ts';
+import { computeHooksDigest, digestPhase } from '../hooks/hooks-digest.ts';
 import { listContainerJobs, type ResolvedStack } from '../mounted-files/stack-mounts.ts';
 
 export function describeDeployedJobs(
@@ -20,6 +21,10 @@ export function describeDeployedJobs(
   const jobInputs = digestJobInputs(subject);
   return { ...(jobs.length > 0 && { jobs }), ...(jobInputs && { jobInputs }) };
 }
+
+/** Hashes all that a deploy records about jobs. The digest may also cover files that no job reads. */
+export const digestDeployedJobs = (subject: ResolvedStack): string =>
+  digestParts(computeHooksDigest(subject.stack), digestJobInputs(subject) ?? '');
 
 /**
  * Returns a digest of the inputs of the jobs that run outside hooks, so that a changed script causes a deploy. A hook's

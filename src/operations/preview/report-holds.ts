@@ -46,7 +46,7 @@ export async function reportHolds(
     notes.push(`The stack is ${hold.kind}, so it is not deployed until it is resumed.`);
   if (rollback?.isHeld)
     notes.push(`The stack is rolled back, and nothing is deployed until \`windlass resume ${name}\`.`);
-  else if (rollback && !rollback.isImageOnly) {
+  else if (rollback && !rollback.isImageOnly && rollback.jobs === undefined) {
     const rejected = await readVersion(rollback.revision);
     if (rejected && proposed?.digest === rejected.digest && !mayChange)
       notes.push('This version was rolled back, so it is not deployed again.');

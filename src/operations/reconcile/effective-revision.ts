@@ -10,6 +10,7 @@ import type { Attempt } from '../../core/state/applied.ts';
 import { describeRollback } from '../../state/records/rollback.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
+import { bringsNewValues } from '../hooks/due-phases.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
@@ -17,7 +18,7 @@ import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
 import type { StackVersions } from './stack-versions.ts';
-import { findWantedVersion, isRollback, readRollback, type WantedVersion } from './wanted-version.ts';
+import { findWantedVersion, isRollback, isRollbackDone, readRollback, type WantedVersion } from './wanted-version.ts';
 
 const REVISION_CONFLICTS: ReadonlySet<string> = new Set([
   'FILE_IN_THE_WAY',
@@ -111,8 +112,11 @@ export class EffectiveRevisions {
       ...evaluated,
       rolledBackFrom: {
         revision: snapshot.revision.commit,
-        reason: describeRollback(name, rollback),
+        reason: describeRollback(name, rollback, wanted.hasFix),
         isManual: rollback.request !== undefined,
+        isHeld: rollback.isHeld === true,
+        hasFix: wanted.hasFix,
+        isDone: isRollbackDone(rollback, evaluated),
         ...(declared && { windows: declared.stack.windows }),
       },
     };
@@ -120,8 +124,8 @@ export class EffectiveRevisions {
     const isIrrelevant =
       result.kind === 'evaluated' ||
       (result.kind === 'refused' && declared && (rollback.isHeld || REVISION_CONFLICTS.has(result.fault.code)));
-    // Any other error in git is reported, but only after the rollback, which it must not hold up.
-    if (!isIrrelevant && !isRollback(rolledBack)) return result;
+    // Any other error in git is reported, but it must hold up neither the rollback nor a new secret for its target.
+    if (!isIrrelevant && !isRollback(rolledBack) && !bringsNewValues(rolledBack)) return result;
     return evaluation.kind === 'refused' ? { ...evaluation, evaluated: rolledBack } : rolledBack;
   }
 

@@ -5,10 +5,10 @@ import { identifyDeclaration, isDeclared, listWithProviders } from '../../core/p
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import type { StackVersion } from '../../core/state/stack-version.ts';
+import { type StackVersion, toStackVersion } from '../../core/state/stack-version.ts';
 import { FAULT_REASONS, isOutageCode } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { computeHooksDigest, computeStackVersion } from '../hooks/hooks-digest.ts';
+import { computeHooksDigest, computeJobsDigest, computeStackVersion } from '../hooks/hooks-digest.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
 import { stageInputs } from '../resolve/inputs/stage-inputs.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
@@ -23,6 +23,12 @@ const MAX_REMEMBERED = 5_000;
  * - `unknown`: a commit, the node or a secret cannot be read now.
  */
 export type Comparison = 'same' | 'changed' | 'broken' | 'unknown';
+
+export interface CompareOptions {
+  readonly areTrusted?: boolean;
+  /** Compares the jobs that run outside a deploy, instead of the stack's version. */
+  readonly onlyJobs?: boolean;
+}
 
 /** Lists the blobs that the variables' `ref+sops` references read. They need not be among the stack's files. */
 export function listSecretBlobs({ fleet, listing }: FleetSnapshot, name: string): readonly string[] {
@@ -39,6 +45,12 @@ export function digestInputs(snapshot: FleetSnapshot, name: string): string {
   const hooks = stack ? computeHooksDigest(stack) : '';
   return digestParts(identifyDeclaration(snapshot.fleet, name), hooks, ...listSecretBlobs(snapshot, name));
 }
+
+type Compute<Result> = (...input: Parameters<typeof computeStackVersion>) => Promise<Result>;
+
+const computeJobs: Compute<{ readonly digest: string }> = async (...input) => ({
+  digest: await computeJobsDigest(...input),
+});
 
 export class StackVersions {
   readonly #deps: Dependencies;
@@ -68,7 +80,7 @@ export class StackVersions {
    */
   async read(stack: string, commit: string): Promise<StackVersion | null> {
     const snapshot = await this.readFleet(commit).catch(ignoreFault);
-    const version = snapshot && (await this.#resolve(stack, snapshot, true).catch(ignoreFault));
+    const version = snapshot && (await this.#resolve(stack, snapshot, true, computeStackVersion).catch(ignoreFault));
     return typeof version === 'string' ? null : version;
   }
 
@@ -77,25 +89,27 @@ export class StackVersions {
    * of a remote file could send a secret away. Unless both commits are trusted, a stack with such a file is therefore
    * not resolved, and counts as changed whenever its inputs have.
    */
-  async compare(stack: string, before: string, after: string, { areTrusted = false } = {}): Promise<Comparison> {
+  async compare(stack: string, before: string, after: string, options: CompareOptions = {}): Promise<Comparison> {
     if (before === after) return 'same';
-    return (await this.#compare(stack, before, after, areTrusted).catch(ignoreFault)) ?? 'unknown';
+    return (await this.#compare(stack, before, after, options).catch(ignoreFault)) ?? 'unknown';
   }
 
-  async #compare(stack: string, before: string, after: string, areTrusted: boolean): Promise<Comparison> {
-    const byCommits = `${stack} ${before} ${after}`;
+  async #compare(stack: string, before: string, after: string, options: CompareOptions): Promise<Comparison> {
+    const { areTrusted = false, onlyJobs = false } = options;
+    const byCommits = `${stack} ${onlyJobs} ${before} ${after}`;
     const known = this.#comparisons.get(byCommits);
     if (known) return known;
     const [older, newer] = [await this.readFleet(before), await this.readFleet(after)];
     if (isUnread(older, stack) || isUnread(newer, stack)) return 'unknown';
     const inputs = [digestInputs(older, stack), digestInputs(newer, stack)];
-    const byInputs = [stack, ...inputs].join(' ');
+    const byInputs = [stack, onlyJobs, ...inputs].join(' ');
     let result = inputs[0] === inputs[1] ? 'same' : this.#comparisons.get(byInputs);
     if (!result) {
       if (!newer.fleet.stacks.has(stack)) return 'broken';
       if (!older.fleet.stacks.has(stack)) return 'changed';
-      const current = await this.#resolve(stack, newer, areTrusted);
-      const old = await this.#resolve(stack, older, areTrusted);
+      const compute: Compute<{ readonly digest: string }> = onlyJobs ? computeJobs : computeStackVersion;
+      const current = await this.#resolve(stack, newer, areTrusted, compute);
+      const old = await this.#resolve(stack, older, areTrusted, compute);
       if (current === null || old === null) return 'changed';
       // An error can go away without a commit, as when a missing secret is set, so this result is not cached.
       if (typeof current === 'string') return current === old ? 'same' : 'broken';
@@ -109,14 +123,20 @@ export class StackVersions {
   }
 
   /**
-   * Returns the stack's version, or a string that says why it has none, or null if an untrusted commit may fetch a
+   * Returns the result of `compute`, or a string that says why there is none, or null if an untrusted commit may fetch a
    * remote file. Throws the faults that say nothing about the commit, such as an outage.
    */
-  async #resolve(name: string, snapshot: FleetSnapshot, isTrusted: boolean): Promise<StackVersion | string | null> {
+  async #resolve<Result>(
+    name: string,
+    snapshot: FleetSnapshot,
+    isTrusted: boolean,
+    compute: Compute<Result>,
+  ): Promise<Result | string | null> {
     const stack = snapshot.fleet.stacks.get(name);
     if (!stack) return 'not declared';
     const deps = isolate(this.#getNodeDependencies(getNodeName(name)));
     const resolver = new Resolver(deps);
+    let services = '';
     try {
       if (!isTrusted) {
         const resolution = new Resolution(deps, {
@@ -129,13 +149,16 @@ export class StackVersions {
         if ((await stageInputs(resolution, renderDeclaration(stack, snapshot))).mayFetch) return null;
       }
       const resolved = await resolver.resolve(stack, snapshot);
-      return await computeStackVersion({ stack, snapshot, resolved }, (service) =>
+      services = toStackVersion(resolved.desired, '').digest;
+      return await compute({ stack, snapshot, resolved }, (service) =>
         resolver.resolveForJob(stack, snapshot, service, undefined, 'open'),
       );
     } catch (error) {
       const unread = error instanceof InvalidStack && error.diagnostics.find(isReadFailure);
       if (unread) throw new Fault(unread.code as FaultCode, unread.summary);
-      if (error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error.code))) return error.message;
+      // Two commits whose job has the same error still differ if their services do.
+      if (error instanceof InvalidStack || (error instanceof Fault && concernsCommit(error.code)))
+        return `${error.message} ${services}`;
       throw error;
     }
   }

@@ -48,7 +48,7 @@ export function updateStackStatus(
 ): StatusUpdate {
   const { store, clock } = deps;
   const { evaluated } = result;
-  const outcome = withRenewedAttempts(deps, stack, result.outcome);
+  const outcome = withWaitingChange(evaluated, withRenewedAttempts(deps, stack, result.outcome));
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
@@ -95,6 +95,15 @@ export function updateStackStatus(
     requeue: status.requeue,
     event: publishEvent(deps, { ...status.event, stack, revision }),
   };
+}
+
+/** Adds to the reason for a suspension or stop that it keeps a rollback or an update waiting. */
+function withWaitingChange(evaluated: EvaluatedStack | null, outcome: Outcome): Outcome {
+  if ((outcome.kind !== 'suspended' && outcome.kind !== 'stopped') || !evaluated?.applied) return outcome;
+  const isRollingBack = isRollback(evaluated);
+  if (!isRollingBack && evaluated.applied.desired.digest === evaluated.resolved.desired.digest) return outcome;
+  const waiting = `${isRollingBack ? 'a rollback' : 'an update'} waits until this hold ends`;
+  return { ...outcome, reason: [outcome.reason, waiting].filter(Boolean).join('; ') };
 }
 
 /** Stores the stack's deploy windows for its later removal, by which time its declaration is gone. */

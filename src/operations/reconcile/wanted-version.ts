@@ -1,6 +1,7 @@
 // Answers which version of a stack should run, and why. A commit, a rollback and a restore each decide that, and the
 // newest decision wins.
 
+import { Fault } from '../../core/fault.ts';
 import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
@@ -8,43 +9,121 @@ import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { determineDeployOperation } from '../hooks/due-phases.ts';
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
+import { digestDeployedJobs } from '../jobs/deployed-jobs.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { isObjectMissing } from '../source/accept-revision.ts';
 import { isRestoredHold } from './request-holds.ts';
-import type { StackVersions } from './stack-versions.ts';
+import { type Comparison, digestInputs, type StackVersions } from './stack-versions.ts';
 
 export type WantedVersion =
   | { readonly decidedBy: 'git'; readonly commit: string }
-  | { readonly decidedBy: 'rollback'; readonly commit: string; readonly rollback: RollbackRecord }
+  /** `hasFix` tells that git has a new version, which only the rollback's hold keeps out. */
+  | {
+      readonly decidedBy: 'rollback';
+      readonly commit: string;
+      readonly rollback: RollbackRecord;
+      readonly hasFix: boolean;
+    }
   /** The restore's hold keeps git's version out until a commit changes the stack or the operator resumes it. */
   | { readonly decidedBy: 'restore'; readonly commit: string; readonly hold: Hold };
 
 type StoredState = Pick<Dependencies, 'store' | 'state'>;
 
-/**
- * `commit` is the newest one of git, and `declared` evaluates the stack at that commit. A new secret or host file can
- * end a rollback too, which only the evaluation shows.
- */
+interface Sources {
+  readonly deps: StoredState;
+  readonly versions: StackVersions;
+}
+
+const TRUSTED = { areTrusted: true } as const;
+
+/** `commit` is the newest one of git, and `declared` evaluates the stack at that commit, if that is possible. */
 export async function findWantedVersion(
-  { deps, versions }: { readonly deps: StoredState; readonly versions: StackVersions },
+  sources: Sources,
   stack: string,
   commit: string,
   declared?: EvaluatedStack,
 ): Promise<WantedVersion> {
+  const { deps } = sources;
   const hold = findRestoredHold(deps, stack);
   const rollback = readRollback(deps, stack);
   if (hold && !rollback) return { decidedBy: 'restore', commit: deps.store.applied(stack)?.revision ?? commit, hold };
-  const fromGit = { decidedBy: 'git', commit } as const;
-  if (!rollback) return fromGit;
-  const rolledBack = { decidedBy: 'rollback', commit: rollback.instead, rollback } as const;
-  if (rollback.isHeld || (declared && isRejectedBy(rollback, declared))) return rolledBack;
-  if (declared && !isSameState(rollback, declared)) return fromGit;
-  const comparison = await versions.compare(stack, rollback.revision, commit, { areTrusted: true });
-  // The services equal the rejected ones, and only the digest of the hooks differs. That digest may cover files that
-  // the hooks do not read, so the comparison of the commits decides.
-  if (declared) return comparison === 'changed' ? fromGit : rolledBack;
-  // A commit that cannot be deployed must not leave a rollback half done.
-  const isUnfinished = deps.store.attempt(stack)?.operation === 'rollback';
-  return comparison === 'same' || (comparison === 'broken' && isUnfinished) ? rolledBack : fromGit;
+  if (!rollback) return { decidedBy: 'git', commit };
+  const isRejected = await keepsOut(sources, stack, rollback, commit, declared);
+  if (!isRejected && !rollback.isHeld) return { decidedBy: 'git', commit };
+  return { decidedBy: 'rollback', commit: rollback.instead, rollback, hasFix: !isRejected && declared !== undefined };
+}
+
+/**
+ * Whether git still has the version that the rollback rejected. The stored digests cannot rule that out, because they
+ * also change with a secret or host file. The commits are therefore compared, both with the present values.
+ */
+async function keepsOut(
+  { deps, versions }: Sources,
+  stack: string,
+  rollback: RollbackRecord,
+  commit: string,
+  declared: EvaluatedStack | undefined,
+): Promise<boolean> {
+  if (declared && isRejectedBy(rollback, declared)) return true;
+  const comparison = await compareCommits(versions, stack, rollback.revision, commit, rollback.jobs !== undefined);
+  if (!declared) {
+    // A commit that cannot be deployed must not leave a rollback half done.
+    const isUnfinished = deps.store.attempt(stack)?.operation === 'rollback';
+    return comparison === 'same' || (comparison === 'broken' && isUnfinished);
+  }
+  if (comparison === 'changed') return returnsToLeftVersion(versions, stack, rollback, commit);
+  // The services equal the rejected ones. The digests of the hooks and jobs may cover files that those do not read.
+  if (isSameState(rollback, declared)) return true;
+  if (comparison === 'same') return !(await undoesOnlyValues(versions, stack, rollback));
+  // The commits cannot be compared. A fix must get through all the same, and it may remove the very cause of that.
+  return !(await mayHaveOtherInputs(versions, stack, rollback.revision, declared));
+}
+
+async function compareCommits(
+  versions: StackVersions,
+  stack: string,
+  before: string,
+  after: string,
+  withJobs: boolean,
+): Promise<Comparison> {
+  const comparison = await versions.compare(stack, before, after, TRUSTED);
+  if (comparison !== 'same' || !withJobs) return comparison;
+  return versions.compare(stack, before, after, { ...TRUSTED, onlyJobs: true });
+}
+
+/** Whether git was invalid at the time of the rollback, and has since returned to the version that ran then. */
+async function returnsToLeftVersion(
+  versions: StackVersions,
+  stack: string,
+  { from, revision, instead }: RollbackRecord,
+  commit: string,
+): Promise<boolean> {
+  if (from === undefined || from === revision) return false;
+  if ((await versions.compare(stack, from, commit, TRUSTED)) !== 'same') return false;
+  if ((await versions.compare(stack, instead, commit, TRUSTED)) === 'same') return false;
+  return (await versions.read(stack, revision)) === null;
+}
+
+/** Whether the rejected commit equals the rollback's target, so that only a secret or host file was rejected. */
+async function undoesOnlyValues(versions: StackVersions, stack: string, rollback: RollbackRecord): Promise<boolean> {
+  const { isImageOnly, instead, revision, request } = rollback;
+  // A job outside the hooks cannot fail a deploy, so it is never the reason for an automatic rollback.
+  return !isImageOnly && (await compareCommits(versions, stack, instead, revision, request !== undefined)) === 'same';
+}
+
+/** Whether the stack's files differ from those of `commit`, or that commit is lost. Any other error proves nothing. */
+async function mayHaveOtherInputs(
+  versions: StackVersions,
+  stack: string,
+  commit: string,
+  { snapshot }: EvaluatedStack,
+): Promise<boolean> {
+  try {
+    return digestInputs(await versions.readFleet(commit), stack) !== digestInputs(snapshot, stack);
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    return isObjectMissing(error, commit);
+  }
 }
 
 export const findRestoredHold = ({ store }: StoredState, stack: string): Hold | undefined =>
@@ -96,11 +175,24 @@ export function deleteRollback(state: State, stack: string): void {
 export const isRollback = (evaluated: EvaluatedStack): boolean =>
   evaluated.rolledBackFrom !== null && determineDeployOperation(evaluated, evaluated.attempt) === 'rollback';
 
+/**
+ * Whether the rollback has been deployed. `target` evaluates its commit, and may have an unfinished deploy all the
+ * same: that of a later change outside git.
+ */
+export function isRollbackDone({ instead, digest }: RollbackRecord, target: EvaluatedStack): boolean {
+  const { applied, attempt, images } = target;
+  if (applied?.revision !== instead) return false;
+  if (!attempt || attempt.operation === 'heal') return true;
+  if (attempt.operation === 'rollback' || images.isRollback) return false;
+  return attempt.revision === instead && attempt.digest !== digest;
+}
+
 const isSameState = ({ digest, ownDigest }: RollbackRecord, { resolved: { desired } }: EvaluatedStack): boolean =>
   digest === desired.digest || ownDigest === withoutInheritedDigests(desired).digest;
 
-/** Whether this is the version that was rolled back, with the same hooks. */
+/** Whether this is the version that was rolled back, with the same hooks and jobs. */
 export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
   rollback !== null &&
   isSameState(rollback, evaluated) &&
-  (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
+  (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated)) &&
+  (rollback.jobs === undefined || rollback.jobs === digestDeployedJobs(evaluated));

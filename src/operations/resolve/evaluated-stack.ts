@@ -56,6 +56,12 @@ export interface EvaluatedStack {
     readonly revision: string;
     readonly reason: string;
     readonly isManual?: boolean;
+    /** Set if only `windlass resume` ends the rollback. */
+    readonly isHeld?: boolean;
+    /** Set if git has a new version of the stack, which only the rollback's hold keeps out. */
+    readonly hasFix?: boolean;
+    /** Set once the rollback has been deployed. A later difference comes from drift, a secret, a host file or an image. */
+    readonly isDone?: boolean;
     /** The deploy windows that git declares now. An image update of the rolled-back stack obeys these. */
     readonly windows?: LoadedStack['windows'];
   } | null;

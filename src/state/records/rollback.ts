@@ -11,6 +11,8 @@ export interface RollbackRecord {
   readonly ownDigest?: string;
   /** The digest of its deploy hooks, because a change to those is a fix too. Absent in older records. */
   readonly hooks?: string;
+  /** The digest of its jobs. It is set only if the rollback undoes nothing but jobs, so that a change to those ends it. */
+  readonly jobs?: string;
   /** Git's newest commit at the time. */
   readonly revision: string;
   /**
@@ -42,8 +44,10 @@ export interface RollbackRecord {
 /** Returns who asked for a manual rollback, or undefined. */
 export const getRequester = ({ request }: RollbackRecord): string | undefined => request?.user ?? request?.trigger;
 
-export function describeRollback(stack: string, rollback: RollbackRecord): string {
+/** `hasFix` tells that git has a new version of the stack, which only the rollback's hold keeps out. */
+export function describeRollback(stack: string, rollback: RollbackRecord, hasFix: boolean): string {
   const requester = getRequester(rollback);
-  const hold = rollback.isHeld ? `; no commit is deployed until \`windlass resume ${stack}\`` : '';
+  const effect = hasFix ? 'a newer commit changes the stack, but waits' : 'no commit is deployed';
+  const hold = rollback.isHeld ? `; ${effect} until \`windlass resume ${stack}\`` : '';
   return `${rollback.reason}${requester ? ` by ${requester}` : ''}${hold}`;
 }

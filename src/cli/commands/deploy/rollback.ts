@@ -56,7 +56,8 @@ export const command: Command = {
           io.log(`from    ${from.id.slice(0, 12)}  ${oneLine(from.subject)}${note}`);
           io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
           const painter = io.stderrPainter;
-          io.log([...paintDiff(painter, formatStackDiff(diff)), ...formatPhases(painter, hooks)].join('\n'));
+          const changes = shown.keepsContainers ? [`${stack}: only its jobs or hooks change`] : formatStackDiff(diff);
+          io.log([...paintDiff(painter, changes), ...formatPhases(painter, hooks)].join('\n'));
           if (shown.replacesRestore) io.log('this replaces the restored version; the restored data stays');
           if (shown.closedWindow) io.log(`${shown.closedWindow}; the rollback goes ahead`);
         },

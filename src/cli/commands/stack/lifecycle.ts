@@ -10,19 +10,25 @@ const WITHOUT_DATA = {
 } as const;
 
 function printRunState({ io, json }: Pick<CommandContext, 'io' | 'json'>, result: RunStateResult): number {
-  const { act, containers, unhooked: skippedHooksReason } = result;
+  const { containers, unhooked: skippedHooksReason } = result;
   if (json) io.json(result);
   else for (const name of containers) io.print(name);
   if (skippedHooksReason !== undefined)
     io.log(
       `${io.stderrPainter.paint('yellow', 'warning')}: not all post_start and pre_stop hooks have completed: ${skippedHooksReason}`,
     );
-  io.log(
-    containers.length === 0
-      ? 'nothing to do'
-      : `${act === 'stop' ? 'stopped' : `${act}ed`} ${plural(containers.length, 'container')}`,
-  );
+  io.log(summarizeRunState(result));
   return 0;
+}
+
+function summarizeRunState({ stack, act, containers, replaced }: RunStateResult): string {
+  if (replaced) {
+    const version = `${replaced.commit.slice(0, 12)} instead of the release that was rolled back`;
+    if (replaced.isDeployed) return `started ${stack} at ${version}`;
+    return `the controller deploys ${version}; run \`windlass wait ${stack}\` for the result`;
+  }
+  if (containers.length === 0) return 'nothing to do';
+  return `${act === 'stop' ? 'stopped' : `${act}ed`} ${plural(containers.length, 'container')}`;
 }
 
 const defineLifecycleCommand = (action: 'start' | 'stop', summary: string): Command => ({

@@ -21,7 +21,7 @@ import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { endRollback } from '../rollback-end.ts';
-import { keepDeployedVersions, recordDeployedVersion } from '../version-history.ts';
+import { changesJobs, keepDeployedVersions, recordDeployedVersion } from '../version-history.ts';
 import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
@@ -104,11 +104,13 @@ export function record(run: DeployRun): Step<DeployTarget> {
       }
       const after = buildAppliedRecord(run, evaluated, health.roles);
       if (before) await warnAboutHiddenFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { before, after }, ctx);
-      await recordDeployedVersion(run.deps, after, isNewVersion);
+      const hasNewJobs = before !== null && !isNewVersion && (await changesJobs(run.ctx, evaluated, before, after));
+      const change = hasNewJobs ? 'jobs' : null;
+      await recordDeployedVersion(run.deps, after, isNewVersion ? 'services' : change);
       store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
-      if (operation === 'update' || operation === 'scale') await endRollback(run.ctx, evaluated);
+      if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(run.ctx, evaluated);
       recordSettled(run.deps, payload.stack, operation === 'heal');
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
