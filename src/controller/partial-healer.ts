@@ -2,12 +2,11 @@
 
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
-import { formatChange } from '../core/plan/format.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
+import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
+import { runPartialHeal } from '../operations/deploy/conclude-deploy.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
-import { describeHeal } from '../operations/reconcile/describe-heal.ts';
 import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
 import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
@@ -78,28 +77,23 @@ export class PartialHealer {
     const stack = this.#findSettings(name) ?? heals[0]?.stack;
     if (heals.length === 0 || stack?.drift !== 'heal' || revision.blocksHeal(stack) || stop.aborted) return;
     const nowMs = deps.clock.nowMs();
-    const healTimes = readHealTimes(deps, name);
     const delayMs = isLockedExclusively(deps, name)
       ? getLeaseRetryMs(deps, name)
-      : nextHealMs(healTimes, nowMs) - nowMs;
+      : nextHealMs(readHealTimes(deps, name), nowMs) - nowMs;
     if (delayMs > 0) {
       queue.hintAfter(name, delayMs, 'schedule');
       return;
     }
-    // The heal is recorded for the rate limit before it runs, so that a failed one counts too. The engine events of a
-    // failure would otherwise repeat the heal without a pause.
-    deps.state.stack.healTimes.put(name, recentHeals([...healTimes, nowMs], nowMs));
     for (const heal of heals) {
-      const changes = heal.diff.changes.map(formatChange).join('; ');
-      try {
-        await this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
+      const { event, fault } = await runPartialHeal(ctx, heal, () =>
+        this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
           repairDrift(ctx, heal, trigger, abort, superseded),
-        );
-        reporter.emit(name, 'info', 'DriftHealed', await describeHeal(ctx.forStack(heal.stack).deps, heal));
-      } catch (error) {
-        reporter.logError(name, `cannot heal drift (${changes}): ${asFault(error, 'ENGINE_REFUSED').message}`);
-        queue.hintAfter(name, RETRY_MS, 'schedule');
-      }
+        ),
+      );
+      if (event) reporter.logEvent(event);
+      if (!fault) continue;
+      reporter.logError(name, `cannot heal drift: ${fault.message}`);
+      queue.hintAfter(name, RETRY_MS, 'schedule');
     }
   }
 

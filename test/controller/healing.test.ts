@@ -274,6 +274,31 @@ describe('a failing migration', () => {
     expect([countStarts('migrate'), isStalled()]).toEqual([3, true]);
   });
 
+  it('has its heals counted and reported like any other, while Ready keeps its failure', async () => {
+    await stalled();
+    for (let heals = 1; heals <= 5; heals++) {
+      sim.world.kill('shop-app-1');
+      await until(() => sim.deps.state.stack.healTimes.get('shop')?.length === heals);
+      await pass(1_000);
+      expect(condition('Drifted')).toBe(heals < 5 ? 'False DriftHealed' : 'True PersistentDrift');
+    }
+    const reasons = sim.deps.store.events({ stack: 'shop' }).map(({ reason }) => reason);
+    expect(reasons.filter((reason) => reason === 'DriftHealed')).toHaveLength(4);
+    expect(reasons).toContain('PersistentDrift');
+    expect(condition()).toBe('False OneShotFailed');
+  });
+
+  it('does not repeat a failed heal without a pause', async () => {
+    await stalled();
+    sim.world.setBehaviour('shop/app', { kind: 'refuse', message: 'cannot start' });
+    sim.world.kill('shop-app-1');
+    await until(() => condition('Drifted') === 'True DriftDetected');
+    await pass(10_000);
+    const heals = sim.deps.store.runs({ stack: 'shop' }).filter(({ operation }) => operation === 'heal');
+    expect(sim.deps.state.stack.healTimes.get('shop')).toHaveLength(heals.length);
+    expect(heals.length).toBeLessThan(6);
+  });
+
   it('never downgrades a database that was updated before it', async () => {
     await stalled({ db: 'web:2' });
     for (const service of ['db', 'app']) sim.world.kill(`shop-${service}-1`);

@@ -10,11 +10,18 @@ import {
   computeReconciling,
   computeStalled,
   computeVerified,
+  type DriftFacts,
   type RuleResult,
 } from './derived-conditions.ts';
 import { shortenRevision, truncateMessage } from './format-condition.ts';
 import type { Requeue, StatusFacts, StatusInput } from './outcome.ts';
-import { hasUnresolvedFailure, isFailure, type StatusEvent, selectStatusEvent } from './status-events.ts';
+import {
+  findDriftEvent,
+  hasUnresolvedFailure,
+  isFailure,
+  type StatusEvent,
+  selectStatusEvent,
+} from './status-events.ts';
 import { STATUS_RULES } from './status-rules.ts';
 
 export interface ComputedStatus {
@@ -37,11 +44,21 @@ export function computeStatus(input: StatusInput): ComputedStatus {
     buildCondition(facts, 'Reconciling', computeReconciling(facts, result), input.revision),
     buildCondition(facts, 'Stalled', computeStalled(facts, result), input.revision),
     buildCondition(facts, 'Healthy', computeHealthy(facts, ruled), input.appliedRevision),
-    buildCondition(facts, 'Drifted', computeDrifted(driftFacts, result), input.appliedRevision),
+    buildCondition(facts, 'Drifted', computeDrifted(driftFacts), input.appliedRevision),
     buildCondition(facts, 'Verified', computeVerified(facts), getFetchedRevision(input)),
   ];
   const { requeue } = input.heal ? applyRules(driftFacts) : result;
   return { conditions, requeue, event: selectStatusEvent(facts, conditions) };
+}
+
+/** Computes only the condition Drifted and its event, by the same rules. */
+export function computeDriftStatus(facts: DriftFacts): Pick<ComputedStatus, 'conditions' | 'event'> {
+  const before = facts.previous.find(({ type }) => type === 'Drifted');
+  const drifted = buildCondition(facts, 'Drifted', computeDrifted(facts), facts.appliedRevision);
+  return {
+    conditions: facts.previous.map((condition) => (condition === before ? drifted : condition)),
+    event: findDriftEvent(facts, before, drifted),
+  };
 }
 
 function applyRules(facts: StatusFacts): RuleResult {

@@ -70,7 +70,12 @@ export function computeHealthy(
   return { status: 'Unknown', reason: 'Unknown', message };
 }
 
-export function computeDrifted(facts: StatusFacts, { ready }: RuleResult): ConditionValue {
+export type DriftFacts = Pick<
+  StatusFacts,
+  'outcome' | 'nowMs' | 'appliedRevision' | 'previous' | 'drift' | 'recentHeals'
+>;
+
+export function computeDrifted(facts: DriftFacts): ConditionValue {
   const { outcome, nowMs, appliedRevision } = facts;
   const before = facts.previous.find((entry) => entry.type === 'Drifted');
   switch (outcome.kind) {
@@ -102,7 +107,7 @@ export function computeDrifted(facts: StatusFacts, { ready }: RuleResult): Condi
       return { status: 'False', reason: 'InSync', message: '' };
     case 'unknown':
       // Keep the last known reason, so that the drift event is not repeated when the engine recovers.
-      return { status: 'Unknown', reason: before?.reason ?? 'Unknown', message: ready.message };
+      return { status: 'Unknown', reason: before?.reason ?? 'Unknown', message: outcome.fault.message };
     default:
       if (outcome.kind === 'failed' && facts.drift !== undefined && facts.drift > 0)
         return { status: 'True', reason: 'DriftDetected', message: `${formatChangeCount(facts.drift)} not healed` };
@@ -121,7 +126,7 @@ export function computeDrifted(facts: StatusFacts, { ready }: RuleResult): Condi
   }
 
   /** Persistent drift ends only after an hour without a heal, not when the stack is briefly in sync between heals. */
-  function isStillPersistent({ recentHeals }: StatusFacts, drifted: Condition | undefined): boolean {
+  function isStillPersistent({ recentHeals }: DriftFacts, drifted: Condition | undefined): boolean {
     if (drifted?.reason !== 'PersistentDrift') return false;
     return recentHeals === undefined ? nowMs - drifted.sinceMs < HEAL_WINDOW_MS : recentHeals > 0;
   }

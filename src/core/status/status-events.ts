@@ -109,7 +109,11 @@ function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Conditi
   return null;
 }
 
-function findDriftEvent(facts: StatusFacts, before: Condition | undefined, current: Condition): StatusEvent | null {
+export function findDriftEvent(
+  facts: Pick<StatusFacts, 'heal' | 'outcome'>,
+  before: Condition | undefined,
+  current: Condition,
+): StatusEvent | null {
   const outcome = facts.heal ?? facts.outcome;
   if (current.status === 'Unknown') return null;
   if (current.reason === 'PersistentDrift')

@@ -6,20 +6,19 @@ import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { listRecreatedNetworks } from '../../core/diff/rollouts.ts';
 import { asFault } from '../../core/fault.ts';
 import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
-import { nextHealMs, recentHeals } from '../../core/status/heal-backoff.ts';
+import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 import { listCurrentLeases } from '../../state/lease-scope.ts';
 import { listBackupStops } from '../guards/backup-stops.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { isSuspended } from '../hooks/supersede.ts';
-import { describeHeal } from '../reconcile/describe-heal.ts';
 import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { runPartialHeal } from './conclude-deploy.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
 import { isStoppedByHand } from './rehearsal-turn.ts';
 
@@ -152,19 +151,10 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
 }
 
 async function applyHeal(run: DeployRun, heal: EvaluatedStack, ctx: StepContext, ended: AbortSignal): Promise<void> {
-  const { state, clock } = run.deps;
-  const { name, stack, snapshot } = heal;
-  const nowMs = clock.nowMs();
-  state.stack.healTimes.put(name, recentHeals([...readHealTimes(run.deps, name), nowMs], nowMs));
   // The step's end does not cut a repair short, only a wait for a dependency.
   const newer = { signal: ended, endsOneShot: async () => true };
-  await run.ctx.runtimeFor(stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) });
-  const message = await describeHeal(run.ctx.forStack(stack).deps, heal);
-  publishEvent(run.deps, {
-    stack: name,
-    level: 'info',
-    reason: 'DriftHealed',
-    message,
-    revision: snapshot.revision.commit,
-  });
+  const { fault } = await runPartialHeal(run.ctx, heal, () =>
+    run.ctx.runtimeFor(heal.stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) }),
+  );
+  if (fault) throw fault;
 }

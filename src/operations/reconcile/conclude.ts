@@ -40,13 +40,17 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
       !['LOCK_HELD', 'UPGRADE_REQUIRED'].includes(fault.code) &&
       !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,
-    healTimes: null,
+    // A partial heal has no retry with a backoff. The engine events of its failure would repeat it without a pause.
+    healTimes: facts.isPartialHeal ? countHeal(facts, policy) : null,
   };
 }
 
+const countHeal = ({ healTimes, nowMs }: StackFacts, policy: Policy): readonly number[] | null =>
+  policy.obeysHealBackoff ? recentHeals([...healTimes, nowMs], nowMs) : null;
+
 function concludeSuccess(facts: StackFacts, policy: Policy): Conclusion {
-  const { changes, nowMs } = facts;
+  const { changes } = facts;
   if (!facts.isDrift || facts.isRevert || changes === 0) return { ...NO_FOLLOW_UP, outcome: { kind: 'deployed' } };
-  const healTimes = policy.obeysHealBackoff ? recentHeals([...facts.healTimes, nowMs], nowMs) : null;
+  const healTimes = countHeal(facts, policy);
   return { ...NO_FOLLOW_UP, outcome: { kind: 'healed', healsInARow: healTimes?.length ?? 1, changes }, healTimes };
 }

@@ -28,6 +28,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly isRevert?: boolean;
   /** Whether the deploy carries out a manual or automatic rollback. */
   readonly isRollback?: boolean;
+  /** Whether only some of the drift is repaired, without the steps and the stored attempt of a deploy. */
+  readonly isPartialHeal?: boolean;
   readonly changes: number;
   /** Whether an earlier deploy or heal failed or was interrupted. */
   readonly hasAttempt: boolean;

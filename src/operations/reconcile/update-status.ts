@@ -1,7 +1,7 @@
 // Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
 
 import type { Applied } from '../../core/state/applied.ts';
-import { computeStatus } from '../../core/status/compute-status.ts';
+import { computeDriftStatus, computeStatus } from '../../core/status/compute-status.ts';
 import { omitFleetFreezes } from '../../core/status/deploy-window.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
@@ -95,6 +95,25 @@ export function updateStackStatus(
     requeue: status.requeue,
     event: publishEvent(deps, { ...status.event, stack, revision }),
   };
+}
+
+/** Stores the condition Drifted and the event that result from a partial heal. `heal` is its plan. */
+export function updateDriftStatus(deps: Dependencies, heal: EvaluatedStack, outcome: Outcome): StackEvent | null {
+  const { store, clock } = deps;
+  const { name: stack, applied, snapshot, diff } = heal;
+  const nowMs = clock.nowMs();
+  const previous = store.conditions(stack);
+  const { conditions, event } = computeDriftStatus({
+    nowMs,
+    previous,
+    outcome,
+    appliedRevision: applied?.revision ?? '',
+    drift: diff.changes.length,
+    recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
+  });
+  store.putConditions(stack, conditions);
+  const revision = previous.find(({ type }) => type === 'Ready')?.revision ?? snapshot.revision.commit;
+  return event && publishEvent(deps, { ...event, stack, revision });
 }
 
 /** Adds to the reason for a suspension or stop that it keeps a rollback or an update waiting. */
