@@ -48,9 +48,10 @@ export async function findWantedVersion(
   const rollback = readRollback(deps, stack);
   if (hold && !rollback) return { decidedBy: 'restore', commit: deps.store.applied(stack)?.revision ?? commit, hold };
   if (!rollback) return { decidedBy: 'git', commit };
-  const isRejected = await keepsOut(sources, stack, rollback, commit, declared);
-  if (!isRejected && !rollback.isHeld) return { decidedBy: 'git', commit };
-  return { decidedBy: 'rollback', commit: rollback.instead, rollback, hasFix: !isRejected && declared !== undefined };
+  const rolledBack = { decidedBy: 'rollback', commit: rollback.instead, rollback, hasFix: false } as const;
+  if (rollback.isHeld && (!declared || commit === rollback.revision)) return rolledBack;
+  if (await keepsOut(sources, stack, rollback, commit, declared)) return rolledBack;
+  return rollback.isHeld ? { ...rolledBack, hasFix: true } : { decidedBy: 'git', commit };
 }
 
 /**
