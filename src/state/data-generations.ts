@@ -48,6 +48,9 @@ export const generationVolume = (stack: string, key: string, number: number): st
 /** Names the volume that receives the contents that a staged volume replaces. */
 export const toRetainedVolumeName = (staged: string): string => staged.replace(/(_g\d+)?$/, '_before$1');
 
+/** Names the volume that keeps the restored data of a failed restore. `word` is `undone`, or that with a number. */
+export const toUndoneVolumeName = (staged: string, word: string): string => staged.replace(/(_g\d+)?$/, `_${word}$1`);
+
 /** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
 export function findNewestGeneration(state: State, stack: string): number {
   const live = state.stack.generations.get(stack) ?? NO_GENERATION;
@@ -141,3 +144,7 @@ export function addGenerationCopies<File extends { readonly path: string; readon
 
 export const putRetainedData = (state: State, retained: RetainedData): void =>
   state.volume.retained.put(toVolumeKey(retained.stack, retained.name), retained);
+
+/** Whether the volume or folder keeps the data of a failed restore. A new stack of that name does not mount it. */
+export const isUndoneData = (state: State, stack: string, name: string): boolean =>
+  state.volume.retained.get(toVolumeKey(stack, name))?.isUndone === true;

@@ -9,6 +9,7 @@ import { backup } from '../../src/operations/backup/backup.ts';
 import type { OperationContext } from '../../src/operations/context.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
+import { deployForRestore } from '../../src/operations/restore/deploy-restored.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
@@ -326,5 +327,23 @@ volumes:
       `${STACK}_data_before_g2`,
     ]);
     expect(deps.state.request.restores.get('failing')?.phase).toBe('failed');
+  });
+
+  it('keeps what the restored stack has written if the restore fails after its start', async () => {
+    exec(`${STACK}-web-1`, 'sh', '-c', 'echo live > /data/file');
+    const deploy: typeof deployForRestore = async (...args) => {
+      await deployForRestore(...args);
+      exec(`${STACK}-web-1`, 'sh', '-c', 'echo late order > /data/order && echo late note > /conf/note');
+      throw new Fault('HOOK_FAILED', 'no');
+    };
+    const work = restore(ctx, await planned(), { signal: never, backup: safety, id: 'late', deploy });
+    await expect(work).rejects.toMatchObject({ code: 'HOOK_FAILED' });
+    expect(exec(`${STACK}-web-1`, 'sh', '-c', 'cat /data/file; find /data /conf -name order -o -name note')).toBe(
+      'live',
+    );
+    const kept = deps.state.volume.retained.list().filter((data) => data.restore === 'late');
+    const mounts = kept.flatMap(({ kind, name }) => ['-v', `${name}:/${kind}:ro`]);
+    const read = ['windlass-test/busybox:1', 'cat', '/volume/order', '/folder/note'];
+    expect(docker('run', '--rm', '--network', 'none', '--user', '0', ...mounts, ...read)).toBe('late order\nlate note');
   });
 });

@@ -6,6 +6,7 @@ import { resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { openPayloads } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
+import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
@@ -37,7 +38,9 @@ const write = (word: string, owner: string): string =>
 async function runRestore(id: string, failures = 0): Promise<void> {
   const engine = new Proxy(deps.engine, {
     get: (target, key) =>
-      key === 'up' && failures-- > 0 ? () => Promise.reject(new Error('injected')) : Reflect.get(target, key, target),
+      key === 'up' && failures-- > 0
+        ? () => Promise.reject(new Fault('COMPOSE_FAILED', 'injected'))
+        : Reflect.get(target, key, target),
   });
   const ctx = createAppContext({ ...deps, payloads, engine });
   const result = await planRestore(ctx, { stack: STACK, archive, safety: 'none' }, never);

@@ -266,6 +266,13 @@ const optionalFields = {
    * in a restore too.
    */
   failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
+  /**
+   * The deploy that had begun to change the stack and had not succeeded, so that the data may be newer than the archived
+   * version. `oneShots` are the services that had run to completion in the archived version. It needs version 9.
+   */
+  unfinishedDeploy: Type.Optional(
+    Type.Object({ revision: Line, oneShots: Type.Array(Service, { maxItems: 10_000 }) }, strict),
+  ),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
   /**
    * The services that a restore starts, with their dependencies, in order to replay the dumps. If this is set, that

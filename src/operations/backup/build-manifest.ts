@@ -23,6 +23,7 @@ import { parseDocument } from '../../core/spec/yaml.ts';
 import { findLastRestore } from '../../state/last-restore.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
+import { findUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -64,6 +65,7 @@ export async function prepareManifest(
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
+  const unfinishedDeploy = findUnfinishedDeploy(deps, stack.name);
   const { upgrade } = findUnrecordedUpgrade(deps, stack.name) ?? {};
   const deployedImages =
     applied && !upgrade
@@ -118,6 +120,7 @@ export async function prepareManifest(
     }),
     volumes: listVolumes(records),
     ...(applied?.failedOneShots && { failedOneShots: [...applied.failedOneShots] }),
+    ...(unfinishedDeploy && { unfinishedDeploy, version: 9 }),
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),

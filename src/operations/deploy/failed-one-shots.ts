@@ -1,6 +1,6 @@
 // Lets a rollback go on when a one-shot of the old version fails. The one-shots run again, because they may copy
 // assets. But an old migration tool usually refuses a newer schema, and that must not keep the old version down. The
-// same holds for the restore of an archive that was made after such a rollback.
+// same holds for the restore of an archive that was made after a failed release.
 
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
@@ -56,7 +56,10 @@ export async function excuseFailedOneShots(
     );
     await stopService({ deps, signal: step.signal }, running, 'halt');
     deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
-    const warning = `${deps.redact(message)}; the ${evaluated.rolledBackFrom ? 'rollback' : 'restore'} goes on, because this one-shot has completed for that version before`;
+    const excuse = evaluated.rolledBackFrom
+      ? 'the rollback goes on, because this one-shot has completed for that version before'
+      : 'the restore goes on, because the data may be newer than this one-shot';
+    const warning = `${deps.redact(message)}; ${excuse}`;
     const revision = snapshot.revision.commit;
     step.note(`warning: ${warning}`);
     publishEvent(deps, { stack, level: 'warning', reason: 'OneShotFailed', message: warning, revision });

@@ -11,6 +11,7 @@ import { getArchivedName, isInPlaceRequest, listAffectedStacks, type Request } f
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
+import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { describeRequestRotations } from '../restore/recover/member-request.ts';
@@ -115,6 +116,7 @@ async function describeArchive(
     ])
       warnings.add(`in the archive of ${manifest.stack}, ${line}`);
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
+  for (const line of manifests.flatMap((manifest) => describeUnfinishedDeploy(deps, manifest))) warnings.add(line);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
   const sizes = (listing ?? (await archives.store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []).map(
     (entry) => (entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0),

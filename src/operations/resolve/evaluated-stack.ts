@@ -29,10 +29,7 @@ export interface EvaluatedStack {
   readonly attempt: Attempt | null;
   /** The one-shots that failed in a rollback without stopping it. They count as completed until they run again. */
   readonly failedOneShots?: readonly string[];
-  /**
-   * The one-shots that may fail in a restore, because a rollback had gone on despite their failure when the archive was
-   * made.
-   */
+  /** The one-shots that may fail in a restore, because the data may be newer than the restored version. */
   readonly excusableOneShots?: readonly string[] | undefined;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];

@@ -7,6 +7,7 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import { canonicalJson } from '../../engine/digest.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import { deploy } from '../deploy/deploy.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
@@ -42,7 +43,7 @@ export async function evaluateForRestore(
   if (!synthetic) return evaluateWithImages(ctx, stack, commit);
   const evaluated = await evaluateWithImages(ctx, stack, commit, await loadArchivedImages(ctx, synthetic, commit));
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, synthetic.archive);
-  return { ...evaluated, excusableOneShots: manifest.failedOneShots };
+  return { ...evaluated, excusableOneShots: listExcusableOneShots(ctx.deps, manifest, evaluated.resolved.desired) };
 }
 
 /** Without `archived`, a deployed service keeps its image. Throws a Fault if the stack cannot be deployed. */

@@ -2,6 +2,7 @@
 import type { DesiredVolume } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { describeLocation, getLocationName } from '../../ports/data-mover.ts';
+import { isUndoneData } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
@@ -21,7 +22,9 @@ export async function findTakenVolume(
     .filter(({ external }) => !external)
     .map(({ key, name }) => (name === `${source.project}_${key}` ? `${getProjectName(target)}_${key}` : name));
   const { volumes } = (await ctx.observer.observe('known')).observed;
-  const taken = volumes.find(({ name, project }) => names.includes(name) || project === getProjectName(target));
+  const taken = volumes
+    .filter(({ name }) => !isUndoneData(ctx.deps.state, target, name))
+    .find(({ name, project }) => names.includes(name) || project === getProjectName(target));
   return taken ? `volume ${taken.name} already exists on node ${ctx.node.name}: purge or remove it first` : null;
 }
 

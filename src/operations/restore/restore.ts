@@ -1,8 +1,8 @@
 // Runs a restore: stages the archived data next to the live data, switches over and deploys, or rolls back.
 
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
-import { putGeneration } from '../../state/data-generations.ts';
+import { isUndoneData, putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
@@ -18,6 +18,7 @@ import { updateStackStatus } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
@@ -36,6 +37,7 @@ import { removeStagedData, stageData } from './stage-data.ts';
 import { createPrivateFolders } from './swarm/folder-nodes.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
+import { hasNothingStarted } from './switch/undone-data.ts';
 import { isUpgrade, runUpgrade } from './upgrade/run-upgrade.ts';
 import { advanceRestoredLogs, removeLogTool } from './write-ahead-logs.ts';
 
@@ -68,6 +70,7 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   assertUnblocked(ctx.deps, entry.operation, entry);
   const id = options.id ?? clock.id();
   if (ctx.deps.state.request.restores.get(id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
+  assertStagingFree(ctx.deps, plan);
   await assertPlannedNodes(ctx, plan, options.signal);
   const volumes = await listProjectVolumes(ctx, plan);
   // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
@@ -84,6 +87,16 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
       return runRestore(new RestoreJournal(ctx, record, options.note, options.onTransfer), { ...options, signal });
     },
   );
+}
+
+/** An earlier attempt with the same plan may have had to keep its data in the place where it had staged it. */
+function assertStagingFree({ state, settings }: Dependencies, { target, volumes, folders }: RestorePlan): void {
+  const tree = getTreeDir(settings.stateDir, target);
+  const kept = [...volumes.map(({ name }) => name), ...folders.map(({ to }) => `${tree}/${to}`)].find((name) =>
+    isUndoneData(state, target, name),
+  );
+  if (kept !== undefined)
+    throw new Fault('PLAN_STALE', `cannot restore into ${kept}: it keeps what ${target} wrote in an earlier attempt`);
 }
 
 /** Completes or rolls back an interrupted restore. It does nothing if the restore has already ended. */
@@ -142,11 +155,16 @@ async function runRestore(journal: RestoreJournal, options: RestoreOptions): Pro
         const { isHandover, plan } = journal.record;
         const interruption = isHandover && (await findInterruption(journal.ctx, [plan.target], fault, options.signal));
         if (interruption) throw interruption;
+        const isSwitched = journal.record.phase === 'switched';
+        const mayBeUnused = isSwitched && phase !== 'switched' && !journal.record.hasStarted;
         journal.save({
           phase: 'back',
+          hasStarted: isSwitched,
           fault: { code: fault.code, message: redact(fault.message) },
-          ...(isHandover && journal.record.phase === 'switched' && { rescue: 'due' as const }),
+          ...(isHandover && isSwitched && { rescue: 'due' as const }),
         });
+        if (mayBeUnused && (await hasNothingStarted(journal, fault).catch(ignoreFault)))
+          journal.save({ hasStarted: false });
         await rescueWrites(journal, options.signal);
         throw withRemarks(fault, await rollBack(journal));
       }
@@ -215,6 +233,11 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     });
     await nameDroppedData(journal, after);
     journal.report('beside its archive', await compareWithArchive(journal, after, signal));
+    for (const service of store.applied(target)?.failedOneShots ?? [])
+      journal.report(
+        `one-shot ${service}`,
+        `failed, and the stack runs without its work; see \`windlass logs ${target} ${service}\``,
+      );
     journal.report(target, 'deployed and healthy', { phase: 'deployed' });
   }
   forgetPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });

@@ -1,10 +1,16 @@
 // Returns a stack to the data, secrets and revision that it had before a failed restore.
 
+import { isStoredOutsideDocker } from '../../core/archive/archived-volumes.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
+import { getLocationName } from '../../ports/data-mover.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
+import { toDeployedVersion } from '../deploy/version-history.ts';
 import { endPostPhase } from '../hooks/end-open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
@@ -21,11 +27,18 @@ import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
+import {
+  holdsUndoneData,
+  keepUsedData,
+  retainUndoneData,
+  toStagedFolder,
+  type UsedData,
+} from './switch/undone-data.ts';
 import { removeLogTool } from './write-ahead-logs.ts';
 
 /**
  * Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. The result
- * says what became of `post_restore`.
+ * says what became of `post_restore`, and where the data is on which the stack had started.
  */
 export async function rollBack(journal: RestoreJournal): Promise<readonly string[]> {
   const { store, state, clock, files, settings } = journal.ctx.deps;
@@ -49,13 +62,12 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
     const applied = store.applied(target);
     if (applied && plan.live !== null) {
-      await redeployPrevious(journal, applied.revision, signal);
+      await redeployPrevious(journal, applied, signal);
     } else if (plan.live === null) {
       await journal.ctx.node.runtime(getPlannedRuntime(plan)).remove({ project: getProjectName(target) }, signal);
       await removePlaintext(journal.ctx.deps, target);
-      const { payloads } = requireArchiveTools(journal.ctx.deps);
-      for (const name of await listProjectVolumes(journal.ctx, plan))
-        if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);
+      await keepMountedStaging(journal, signal);
+      await removeNewVolumes(journal, signal);
       await files.materialize({
         directory: getTreeDir(settings.stateDir, target),
         files: [],
@@ -69,9 +81,11 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await releaseUsers(journal, signal);
     state.request.switchLocks.delete(journal.record.id);
     await removeJobContainers(journal, signal);
+    await keepMountedStaging(journal, signal);
     await removeSwitchLeftovers(journal, signal);
     await removeStagedData(journal, signal);
     for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
+    remarks.push(...retainUndoneData(journal));
     reinstateHold(journal);
     deleteUnusedCommits(journal);
   } catch (error) {
@@ -80,11 +94,11 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     // the next attempt at the rollback reports that.
     if (journal.record.switch?.isUndone) await releaseUsers(journal, signal).catch(() => {});
     journal.report('going back', `the rollback is incomplete: ${journal.ctx.deps.redact(fault.message)}`);
-    throw new Fault(
-      'RESTORE_FAILED',
-      `the restore of ${target} failed (${journal.record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`,
-      { data: { restore: journal.record.id }, cause: error },
-    );
+    const message = `the restore of ${target} failed (${journal.record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
+    throw new Fault('RESTORE_FAILED', [message, ...retainUndoneData(journal)].join('; '), {
+      data: { restore: journal.record.id },
+      cause: error,
+    });
   }
   remarks.push(...(await endHooks()));
   const { fault } = journal.record;
@@ -101,13 +115,48 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
   return remarks;
 }
 
-async function redeployPrevious(journal: RestoreJournal, revision: string, signal: AbortSignal): Promise<void> {
+/** Sets aside the restored data that could not get its declared name, and that the stack mounted where it was staged. */
+async function keepMountedStaging(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { volumes, folders } = journal.plan;
+  const { targets = [], spared = [] } = journal.record.switch ?? {};
+  const unmounted = [...targets, ...spared].map(({ staged }) => getLocationName(staged));
+  const outermost = folders.filter(({ to }) => !folders.some((outer) => isStrictlyWithin(to, outer.to)));
+  const staged: readonly UsedData[] = [
+    ...volumes.map(({ name, key }): UsedData => ({ from: { kind: 'volume', name }, key })),
+    ...outermost.map(({ to, isFile }) => ({ from: toStagedFolder(journal, to, isFile) })),
+  ];
+  for (const data of staged)
+    if (!unmounted.includes(getLocationName(data.from)))
+      await keepUsedData(journal, { ...data, mayStay: true }, signal);
+}
+
+/** Removes the volumes of a stack that this restore created. It may have written to some that the archive lacks. */
+async function removeNewVolumes(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  for (const name of await listProjectVolumes(journal.ctx, journal.plan)) {
+    if (journal.record.before.volumes.includes(name) || holdsUndoneData(journal, name)) continue;
+    const volume = await payloads.inspectVolume(name, signal);
+    if (volume === null) continue;
+    const isOfRestore = LABELS.restore in volume.labels || LABELS.retained in volume.labels;
+    // The data of a share or a bound folder outlasts its volume.
+    if (!isOfRestore && !isStoredOutsideDocker(volume)) {
+      const key = volume.labels['com.docker.compose.volume'];
+      await keepUsedData(journal, { from: { kind: 'volume', name }, key, mayStay: true }, signal);
+    }
+    if (!holdsUndoneData(journal, name)) await payloads.removeVolume(name, signal);
+  }
+}
+
+async function redeployPrevious(journal: RestoreJournal, applied: Applied, signal: AbortSignal): Promise<void> {
   const { ctx } = journal;
+  const { revision } = applied;
   const { target } = journal.plan;
   await unquiesceStack(ctx, target, signal);
   await releaseProviders(journal, revision, signal);
   const evaluated = await evaluateWithImages(ctx, target, revision);
-  if (needsWork(evaluated)) await deployForRestore(ctx, evaluated, 'heal', signal);
+  // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
+  const excusableOneShots = toDeployedVersion(applied).completed;
+  if (needsWork(evaluated)) await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal);
   journal.report(target, 'rolled back to its previous data');
 }
 

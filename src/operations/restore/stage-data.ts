@@ -11,6 +11,7 @@ import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
 import { removeEscapingLinks, stagePath } from './stage-paths.ts';
 import { getFolderHost, listFolderHosts } from './swarm/folder-nodes.ts';
+import { holdsUndoneData } from './switch/undone-data.ts';
 import { writeArchived } from './write-archived.ts';
 
 export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
@@ -91,12 +92,15 @@ async function removeStagedVolume(journal: RestoreJournal, name: string, signal:
     journal.ctx.deps.state.volume.owners.delete(toVolumeKey(journal.plan.target, name));
 }
 
+/** Removes the staged data, except for what the rollback keeps in that place. */
 export async function removeStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { settings } = journal.ctx.deps;
   const tree = getTreeDir(settings.stateDir, journal.plan.target);
-  for (const { name } of journal.plan.volumes) await removeStagedVolume(journal, name, signal);
+  for (const { name } of journal.plan.volumes)
+    if (!holdsUndoneData(journal, name)) await removeStagedVolume(journal, name, signal);
   for (const { to } of journal.plan.folders) {
     assertNotLive(journal, to);
+    if (holdsUndoneData(journal, `${tree}/${to}`)) continue;
     await removeDataFolder(getFolderHost(journal.ctx.deps, journal.plan, to), `${tree}/${to}`, signal);
   }
   journal.save({ staged: [] });

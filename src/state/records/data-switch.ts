@@ -33,7 +33,7 @@ export interface SparedData {
 export interface DataMove {
   readonly from: DataLocation;
   readonly to: DataLocation;
-  /** The index in `DataSwitch.targets` of the target that this move belongs to. */
+  /** The index in `DataSwitch.targets` of the target that this move belongs to, or -1 outside the switch. */
   readonly target: number;
   /** `retain` moves data out of a live location. `place` and `keep` move data into one. */
   readonly role: 'retain' | 'place' | 'keep';

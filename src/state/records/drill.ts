@@ -28,7 +28,8 @@ export interface LastDrill {
   /** The archive ID, or an empty string if no archive was found. */
   readonly archive: string;
   /**
-   * `partial` means that the drill passed, but some of the stack's data was not in the archive or not used.
+   * `partial` means that the drill passed, but some of the stack's data was not in the archive or not used, or a
+   * one-shot failed for no known reason.
    * `inconclusive` means that the data was restored, but the services cannot run in isolation.
    */
   readonly outcome: 'verified' | 'partial' | 'inconclusive' | 'failed';

@@ -3,7 +3,7 @@ import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
-import type { DataSwitch } from './data-switch.ts';
+import type { DataMove, DataSwitch } from './data-switch.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import type { SafetySource } from './safety-source.ts';
 
@@ -58,6 +58,13 @@ export interface RestoreRecord {
    * version mounted the staged volumes instead.
    */
   readonly switch?: DataSwitch;
+  /**
+   * Whether a service may have run on the restored data. The phase `switched` is stored before any service starts, so a
+   * restore that fails in that phase has started unless it is certain that it has not.
+   */
+  readonly hasStarted?: boolean;
+  /** The rollback's moves that set aside the data on which the stack had started. */
+  readonly undone?: readonly DataMove[];
   /** The target takes over from a stopped stack. An outage does not roll it back, and a failure keeps what it wrote. */
   readonly isHandover?: true;
   /** `due` until the data that a failed `isHandover` restore wrote is archived. Null if no service had started. */

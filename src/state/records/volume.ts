@@ -19,4 +19,6 @@ export interface RetainedData {
   readonly restore: string;
   readonly sinceMs: number;
   readonly untilMs: number;
+  /** Set if this is the restored data of a failed restore, on which the stack had already started. */
+  readonly isUndone?: true;
 }

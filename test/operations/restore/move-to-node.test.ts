@@ -202,8 +202,9 @@ describe('a move to another node', () => {
     await faultOf(fleet.run(await fleet.plan()));
     expect(fleet.rows.some((row) => row.startsWith('b'))).toBe(true);
     fleet.expectOnlyOn('a');
-    expect(fleet.engine('b').engine.volumes.size).toBe(0);
+    expect([...fleet.engine('b').engine.volumes.keys()]).toEqual(['shop_data_undone_g1']);
     expect(fleet.world.ctx.deps.store.holds('shop@a')).toEqual([]);
+    expect(await fleet.tryPlan(MOVE)).toMatchObject({ kind: 'plan' });
   });
 
   it('restarts the same containers, with their restart policy, if the target never starts', async () => {

@@ -90,7 +90,7 @@ describe('a crash', async () => {
         if (record?.phase === 'done') expectRestored(world);
         else {
           expect(record?.phase).toBe('failed');
-          expectUnchanged(world);
+          expectUnchanged(world, record?.hasStarted ? ['shop_data_undone_g1'] : []);
         }
       } catch (error) {
         throw new Error(`at ${call} (${crashing.callLog.at(-1)})`, { cause: error });

@@ -83,12 +83,12 @@ export function expectRestored(world: RestoreWorld, cache = 'cache'): void {
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
   expect(world.data.get('shop_data_before_g1')).toBe('new data');
 }
-export function expectUnchanged(world: RestoreWorld): void {
+export function expectUnchanged(world: RestoreWorld, keptVolumes: readonly string[] = []): void {
   expect(world.readMount('shop-web-1', '/data')).toBe('new data');
   expect(world.readMount('shop-web-1', '/conf')).toBe('');
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
-  expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
+  expect(volumes(world)).toEqual(['shop_cache', 'shop_data', ...keptVolumes]);
   expect(world.sim.deps.state.stack.generations.get('shop')).toBeNull();
 }
 

@@ -7,11 +7,14 @@ import {
   deployShop,
   expectEnd,
   expectNoUserOfMixture,
+  failAfterWrites,
   failDeploy,
   getRecord,
   plan,
+  readFile,
   resume,
   run,
+  undoneFolder,
   worlds,
 } from './switch-fixture.ts';
 
@@ -47,10 +50,38 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
       world.restart();
       expectNoUserOfMixture(world);
       world.process.onMutation = () => expectNoUserOfMixture(world);
+      // The data is kept if the crash came before the journal had stored that nothing has started.
+      const undone = getRecord(world)?.hasStarted ? 'archived data' : undefined;
       await resume(world).catch((error: Fault) => expect([at, error.code]).toEqual([at, 'COMPOSE_FAILED']));
-      expectEnd(world, end);
+      expectEnd(world, end, undone);
       worlds.pop()?.dispose();
     }
+  });
+
+  it('keeps the writes of the restored stack through a crash of its rollback', { timeout: 600_000 }, async () => {
+    const counting = await deployShop(method);
+    const counted = await plan(counting.world, { archive: counting.archive });
+    const calls: { at: number; name: string }[] = [];
+    counting.world.restart();
+    failAfterWrites(counting.world, (name) => {
+      const record = getRecord(counting.world);
+      if (record?.phase === 'back' && (!record.switch?.isUndone || name.startsWith('payloads.')))
+        calls.push({ at: counting.world.process.calls, name });
+    });
+    await faultOf(run(counting.world, counted));
+    for (const { at } of sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 7 === 0))
+      for (const when of ['before', 'after'] as const) {
+        const { world, archive } = await deployShop(method);
+        const planned = await plan(world, { archive });
+        world.restart(new CrashingProcess(at, when));
+        failAfterWrites(world);
+        await expect(run(world, planned)).rejects.toThrow();
+        world.restart();
+        expect([at, (await faultOf(resume(world))).code]).toEqual([at, 'HOOK_FAILED']);
+        expectEnd(world, 'failed', 'late order');
+        expect(readFile(`${undoneFolder(world)}/content`)).toBe('late conf');
+        worlds.pop()?.dispose();
+      }
   });
 
   it('rolls back after an error', { timeout: 600_000 }, async () => {

@@ -31,7 +31,7 @@ afterEach(() => {
   for (const world of worlds.splice(0)) world.dispose();
 });
 
-const folderFile = (world: RestoreWorld, folder: string): string =>
+export const folderFile = (world: RestoreWorld, folder: string): string =>
   join(world.sim.dir, 'stacks/shop/tree/stacks/shop', folder, 'content');
 export const readFile = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
 export const readDeclared = (world: RestoreWorld) => [
@@ -102,6 +102,19 @@ export const resume = (world: RestoreWorld) =>
 export const getRecord = (world: RestoreWorld) => world.sim.deps.state.request.restores.get('r1');
 export const failDeploy = (world: RestoreWorld) => world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
 
+/** Lets the restored stack write to its volume and folder, and fails the deploy at its very end. */
+export function failAfterWrites(world: RestoreWorld, next: (name: string) => void = () => {}): void {
+  world.process.onMutation = (name) => {
+    if (name !== 'store.putApplied' || getRecord(world)?.phase !== 'switched') return;
+    world.data.set('shop_data', 'late order');
+    writeFileSync(folderFile(world, 'conf'), 'late conf');
+    world.process.onMutation = next;
+    throw new Fault('HOOK_FAILED', 'no');
+  };
+}
+export const undoneFolder = (world: RestoreWorld, stack = 'shop'): string =>
+  join(world.sim.dir, 'stacks', stack, 'retained/undone/generation-1/stacks/shop/conf');
+
 /** While the data is partial, a user must neither run nor be one that the engine starts when it boots. */
 export function expectNoUserOfMixture(world: RestoreWorld): void {
   const found = readDeclared(world).join();
@@ -109,11 +122,14 @@ export function expectNoUserOfMixture(world: RestoreWorld): void {
   expect(listUsers(world).filter((user) => !/ (exited|created) no$/.test(user))).toEqual([]);
 }
 
-export function expectEnd(world: RestoreWorld, phase: 'done' | 'failed'): void {
+/** `undone` is the data that a rollback has set aside, because something had started on it. */
+export function expectEnd(world: RestoreWorld, phase: 'done' | 'failed', undone?: string): void {
   expect(getRecord(world)?.phase).toBe(phase);
   expect(readDeclared(world)).toEqual(phase === 'done' ? NEW : OLD);
   expect(listUsers(world)).toEqual(RUNNING);
-  expect(volumes(world)).toEqual(phase === 'done' ? ['shop_data', 'shop_data_before_g1'] : ['shop_data']);
+  const kept = undone === undefined ? [] : ['shop_data_undone_g1'];
+  expect(volumes(world)).toEqual(['shop_data', ...(phase === 'done' ? ['shop_data_before_g1'] : kept)]);
+  expect(world.data.get('shop_data_undone_g1')).toBe(undone);
   if (phase === 'done') expect(world.data.get('shop_data_before_g1')).toBe('damaged data');
   expect(world.sim.deps.state.request.switchLocks.list()).toEqual([]);
   expect(world.sim.deps.state.stack.generations.get('shop')).toBeNull();

@@ -72,7 +72,7 @@ describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose 
     expectEnd(world, 'failed');
   });
 
-  it('discards what the restored version wrote if the deploy fails after starting it', async () => {
+  it('sets aside what the restored version wrote if the deploy fails after starting it', async () => {
     const { world, archive } = await deployShop(method);
     const planned = await plan(world, { archive });
     world.process.onMutation = (name) => {
@@ -85,7 +85,7 @@ describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose 
       throw new Fault('COMPOSE_FAILED', 'no');
     };
     expect((await faultOf(run(world, planned))).code).toBe('COMPOSE_FAILED');
-    expectEnd(world, 'failed');
+    expectEnd(world, 'failed', 'migrated');
   });
 });
 
@@ -139,7 +139,7 @@ describe('after a crash in the middle of a switch', () => {
     await crashHalfway(world, archive);
     world.sim.world.start('by-hand');
     expect((await faultOf(resume(world))).code).toBe('RESTORE_FAILED');
-    expectEnd(world, 'failed');
+    expectEnd(world, 'failed', 'archived data');
   });
 
   it('keeps the live data if the retained volume was deleted', async () => {

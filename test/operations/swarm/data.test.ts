@@ -345,7 +345,7 @@ describe('a restore', () => {
     };
     await faultOf(world.execute(request));
     expect(world.ctx.deps.state.request.restores.get('r1')?.phase).toBe('failed');
-    expect(world.listVolumes('w1')).toEqual({ shop_db: 'new' });
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'new', shop_db_undone_g1: 'old' });
     expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(constraints);
     expect(world.listHosts('shop_db')).toEqual(['w1']);
   });

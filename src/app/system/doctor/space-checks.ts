@@ -159,11 +159,11 @@ async function checkRetention(ctx: OperationContext): Promise<readonly CheckResu
 async function checkRetainedData(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   const { state, clock } = ctx.deps;
   const results: CheckResult[] = [];
-  for (const { kind, name, stack, node = getNodeName(stack), untilMs } of state.volume.retained.list()) {
+  for (const { kind, name, stack, node = getNodeName(stack), untilMs, isUndone } of state.volume.retained.list()) {
     const location = kind === 'volume' ? { kind, name } : { kind, path: name, within: '/' };
     const bytes = (await ctx.forNode(node).deps.payloads?.measureData(location, signal)) ?? null;
     if (bytes === 0) continue;
-    if (listDueSafetyArchives(ctx.deps).some(({ plan }) => plan.target === stack)) {
+    if (!isUndone && listDueSafetyArchives(ctx.deps).some(({ plan }) => plan.target === stack)) {
       const says = `${kind} ${name} has the last writes from before a restore of ${stack}, which no archive holds yet`;
       const help = 'do not delete it: the controller archives it, and `windlass events` shows any failure';
       results.push({ check: 'old data', ok: true, warning: true, says, help });
@@ -171,7 +171,8 @@ async function checkRetainedData(ctx: OperationContext, signal: AbortSignal): Pr
     }
     const leftMs = untilMs - clock.nowMs();
     const end = leftMs > 0 ? `for another ${formatAge(leftMs)}` : 'while it may be in use';
-    const says = `${bytes === null ? 'an unknown size' : formatSize(bytes)} in ${kind} ${name}, from before a restore of ${stack}, retained ${end}`;
+    const origin = isUndone ? `which ${stack} used during a failed restore` : `from before a restore of ${stack}`;
+    const says = `${bytes === null ? 'an unknown size' : formatSize(bytes)} in ${kind} ${name}, ${origin}, retained ${end}`;
     const cure = `if you no longer need it and no container mounts it, delete the ${kind} on node ${node}`;
     results.push(toCost('old data', says, bytes ?? 0, cure));
   }

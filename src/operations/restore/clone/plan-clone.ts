@@ -12,6 +12,7 @@ import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import { isUndoneData } from '../../../state/data-generations.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -359,17 +360,19 @@ async function listFixedContainerNames(ctx: OperationContext, { stack, revision,
 
 /**
  * Describes what already uses a stack name, or returns null. Leftover volumes count, since the new stack would mount
- * them.
+ * them. It would not mount those that keep the data of a failed restore.
  */
 export async function findNameConflict(ctx: OperationContext, target: string): Promise<string | null> {
-  const { store } = ctx.deps;
+  const { store, state } = ctx.deps;
   if (store.applied(target)) return 'a deployed stack';
   if (store.attempt(target)) return 'an unfinished deploy';
   const { observed } = await ctx.forStack(target).observer.observe('known');
   const project = getProjectName(target);
   const container = observed.containers.find((container) => container.project === project);
   if (container) return `container ${container.name}`;
-  const volume = observed.volumes.find((candidate) => candidate.project === project);
+  const volume = observed.volumes.find(
+    (candidate) => candidate.project === project && !isUndoneData(state, target, candidate.name),
+  );
   return volume ? `volume ${volume.name}` : null;
 }
 

@@ -2,6 +2,7 @@
 // up.
 
 import { rankArchives } from '../../../core/archive/last-state.ts';
+import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
@@ -11,6 +12,7 @@ import { findLastRestore, toDataOrigin } from '../../../state/last-restore.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { findUnfinishedRevision } from '../../archive/unfinished-deploy.ts';
 import { clearVerification } from '../../archive/verification-records.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -120,12 +122,19 @@ async function runDrill(
     const health = hasTests
       ? 'restored, and the `test` hooks passed'
       : 'restored and healthy; the stack has no `test` hooks';
-    const summary = [health, ...counts, ...leftOut.map((name) => `service ${name} cannot run in isolation`)].join('; ');
+    const oneShots = reviewFailedOneShots(deps, toCopyName(ctx, stack), manifest);
+    const summary = [
+      health,
+      ...oneShots.explained,
+      ...counts,
+      ...leftOut.map((name) => `service ${name} cannot run in isolation`),
+    ].join('; ');
     const unread = leftOut.filter(
       (name) => manifest.mounts?.some(({ service, status }) => service === name && status === 'captured') ?? true,
     );
     const uncovered = [
       ...describeUncoveredData(manifest),
+      ...oneShots.unexplained,
       ...unread.map((name) => `nothing ran on the data of ${name}`),
     ];
     const result: Pick<LastDrill, 'outcome' | 'message'> =
@@ -147,6 +156,26 @@ async function runDrill(
   } finally {
     await removeCopies(ctx, options.note);
   }
+}
+
+/**
+ * Describes the one-shots that the copy got past. A failed release explains such a failure, and a real restore ends the
+ * same way. Without that explanation, the one-shot may have found damage in the data.
+ */
+function reviewFailedOneShots(
+  deps: Dependencies,
+  copy: string,
+  manifest: Manifest,
+): { readonly explained: readonly string[]; readonly unexplained: readonly string[] } {
+  const revision = findUnfinishedRevision(deps, manifest);
+  const [explained, unexplained]: [string[], string[]] = [[], []];
+  for (const service of deps.store.applied(copy)?.failedOneShots ?? []) {
+    const failure = `one-shot ${service} failed on the archived data`;
+    if (manifest.failedOneShots?.includes(service)) explained.push(`${failure}, as it had in a rollback`);
+    else if (revision === null) unexplained.push(failure);
+    else explained.push(`${failure}, which is from the unfinished deploy of ${revision.slice(0, 7)}`);
+  }
+  return { explained, unexplained };
 }
 
 const DRILL_EVENTS = {

@@ -10,6 +10,7 @@ import { formatSize } from '../../../core/size.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import { describeUnfinishedDeploy } from '../../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
@@ -37,6 +38,7 @@ export async function describeRestorePlan(
     plan.boot.kind === 'double'
       ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
       : `boots once: ${plan.boot.why}`,
+    ...describeUnfinishedDeploy(ctx.deps, manifest),
   ];
   const current = store.applied(target);
   if (current) {

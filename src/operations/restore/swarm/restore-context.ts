@@ -39,14 +39,14 @@ type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
 export const getPlannedRuntime = ({ volumeNodes }: Placed): RuntimeKind => (volumeNodes ? 'swarm' : 'compose');
 
 /**
- * Returns the planned node of a volume or host folder. The volumes that hold the restored contents (`_gN`) and the
- * previous contents (`_before_gN`) are on the same node as the live volume.
+ * Returns the planned node of a volume or host folder. The volumes that hold the restored contents (`_gN`, and
+ * `_undone_gN` after a failure) and the previous contents (`_before_gN`) are on the same node as the live volume.
  */
 export function findVolumeNode({ target, volumeNodes = [] }: Placed, name: string): VolumeNode | undefined {
   if (isHostPath(name)) return findFolderNode({ volumeNodes }, name);
   const isCopy = (key: string): boolean => {
     const prefix = `${getProjectName(target)}_${key}`;
-    return name.startsWith(prefix) && /^(_before)?_g\d+$/.test(name.slice(prefix.length));
+    return name.startsWith(prefix) && /^(_before|_undone\d*)?_g\d+$/.test(name.slice(prefix.length));
   };
   return volumeNodes.find(({ names }) => names.includes(name)) ?? volumeNodes.find(({ key }) => isCopy(key));
 }

@@ -2,7 +2,7 @@
 // them. A rollback puts the previous data back.
 
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
@@ -36,6 +36,7 @@ import {
 import { isExcludedPath } from './excluded-paths.ts';
 import { listDeletedFiles, resetPins } from './restored-files.ts';
 import { listSwitchTargets, type SwitchPlan } from './switch-targets.ts';
+import { keepsRestoredData, keepUsedData } from './undone-data.ts';
 
 /** A container that keeps starting again is controlled by something else, such as systemd. */
 const MAX_STOP_ROUNDS = 3;
@@ -201,6 +202,10 @@ async function runMoves(journal: RestoreJournal, list: 'moves' | 'undo', signal:
       saveSwitch(journal, { [list]: getMoves().with(index, { ...move, state }) });
       if (state === 'copying') journal.note(`copying ${describeLocation(move.from)} to ${describeLocation(move.to)}`);
     };
+    // If the previous data is gone, the move fails, and the restored data must then stay in place.
+    const isReplacing = list === 'undo' && move.role === 'place' && move.state === 'pending';
+    if (isReplacing && (await payloads.findContents(move.from, signal)) !== 'missing')
+      await keepLiveData(journal, move.target, signal);
     await journal.withProgress((report) =>
       runMove(payloads, move, save, signal, (pass, ...bytes) =>
         report(`${pass} ${describeLocation(move.from)}`, ...bytes),
@@ -215,11 +220,27 @@ function reportRetainedLosses(journal: RestoreJournal, { from }: DataMove, losse
   journal.report(`previous data of ${describeLocation(from)}`, state);
 }
 
-/** A container that someone started by hand may have written to partial data, so the restore must roll back. */
-async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+/** Sets aside the restored data in a target's live location, if something has started on it. */
+async function keepLiveData(journal: RestoreJournal, target: number, signal: AbortSignal): Promise<void> {
+  const { targets, moves } = getSwitch(journal);
+  if (!keepsRestoredData(journal) || !hasPlacingBegun(moves, target)) return;
+  const { live, staged, create } = targets[target]!;
+  // Where data is copied, the staged original is still there, and the copy that is kept may need its space.
+  if (moves.some((move) => move.target === target && move.role === 'place' && move.state === 'copied'))
+    await requireArchiveTools(journal.ctx.deps).payloads.clearData(staged, signal).catch(ignoreFault);
+  await keepUsedData(journal, { from: live, staged, key: create?.labels?.['com.docker.compose.volume'] }, signal);
+}
+
+/** Names a container that is running on the live data. */
+async function findRunningUser(journal: RestoreJournal, signal: AbortSignal): Promise<string | null> {
   const { ctx, plan } = journal;
   const container = (await listUsers(journal, signal)).find((user) => isActiveContainer(user) && !isHelper(user));
-  const started = container ? `container ${container.name}` : await findActiveUser(ctx, plan, listLiveNames(journal));
+  return container ? `container ${container.name}` : findActiveUser(ctx, plan, listLiveNames(journal));
+}
+
+/** A container that someone started by hand may have written to partial data, so the restore must roll back. */
+async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const started = await findRunningUser(journal, signal);
   if (started) throw new Fault('RESTORE_FAILED', `${started} was started while its data was being replaced`);
 }
 
@@ -341,6 +362,8 @@ export async function releaseProviders(journal: RestoreJournal, commit: string, 
     const stack = snapshot?.fleet.stacks.get(plan.target);
     return stack ? [...Object.values(stack.integrate), ...stack.dependsOn] : [];
   });
+  const isProvider = ({ project }: DataUser): boolean => providers.includes(formatStackId(project, ctx.node.name));
+  if (record.phase === 'switched' && record.switch?.users.some(isProvider)) journal.save({ hasStarted: true });
   await releaseUsers(journal, signal, (stack) => providers.includes(stack));
 }
 
@@ -357,14 +380,18 @@ export async function dropDeployedUsers(journal: RestoreJournal): Promise<void> 
 }
 
 /**
- * Moves the previous data back into the live volumes and folders. The containers that use them stay stopped. It can be
- * repeated.
+ * Moves the previous data back into the live volumes and folders. Restored data on which something has started is set
+ * aside first. The containers that use the data stay stopped. It can be repeated.
  */
 export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { payloads } = requireArchiveTools(journal.ctx.deps);
   if (!journal.record.switch) return;
   const { targets, moves, undo, written, isUndone } = getSwitch(journal);
   if (!isUndone) {
+    // Someone may have started a container by hand, for example while no controller was running.
+    const hasPlaced = targets.some((_, target) => hasPlacingBegun(moves, target));
+    if (!undo && hasPlaced && !keepsRestoredData(journal) && (await findRunningUser(journal, signal)) !== null)
+      journal.save({ hasStarted: true });
     if (!undo) saveSwitch(journal, { undo: await planUndo(payloads, moves, signal) });
     const added = moves.filter(
       ({ role, state, target }) => role === 'retain' && state === 'skipped' && hasPlacingBegun(moves, target),
@@ -374,7 +401,10 @@ export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): 
       // Remove the paths that the restore added before the undo moves run, because those moves may put the previous
       // data of an enclosing folder at the same path.
       if (getSwitch(journal).undo?.every(({ state }) => state === 'pending'))
-        for (const { from } of added) if (from.kind !== 'volume') await payloads.removePath(from, signal);
+        for (const { from, target } of added) {
+          await keepLiveData(journal, target, signal);
+          if (from.kind !== 'volume') await payloads.removePath(from, signal);
+        }
       await runMoves(journal, 'undo', signal);
       if (moves.every(isMoveComplete)) await removeOwnUsers(journal, signal);
     }

@@ -18,6 +18,7 @@ import { nameDroppedData } from '../dropped-data.ts';
 import { endSwitch } from '../finish-restore.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { dropDeployedUsers } from '../switch/data-switch.ts';
+import { retainUndoneData } from '../switch/undone-data.ts';
 import { removeIsolatedServers } from './isolated-server.ts';
 import { evaluateForUpgrade, selectChange, withImage } from './plan-upgrade.ts';
 import {
@@ -61,13 +62,15 @@ export async function runUpgrade(journal: UpgradeJournal, options: UpgradeOption
   }
   const isSwitched = journal.record.phase === 'switched';
   await (isSwitched ? endSwitch(journal, signal) : rollBackUpgrade(journal));
-  const { fault } = journal.record;
+  const remarks = retainUndoneData(journal);
+  const failure = journal.record.fault;
+  const fault = failure && { ...failure, message: [failure.message, ...remarks].join('; ') };
   const { service, from, to } = plan.upgrade;
   const outcome = fault
     ? ({ level: 'error', reason: 'UpgradeFailed', message: fault.message } as const)
     : ({ level: 'info', reason: 'Upgraded', message: `database ${service} from PostgreSQL ${from} to ${to}` } as const);
   publishEvent(ctx.deps, { stack: plan.target, revision: plan.commit, ...outcome });
-  journal.save({ phase: isSwitched ? 'done' : 'failed', endedAtMs: ctx.deps.clock.nowMs() });
+  journal.save({ phase: isSwitched ? 'done' : 'failed', fault, endedAtMs: ctx.deps.clock.nowMs() });
   if (fault) throw new Fault('UPGRADE_FAILED', fault.message);
 }
 

@@ -1,0 +1,123 @@
+// A restore that fails after the stack has started keeps the data on which the stack ran.
+import { existsSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { findNameConflict } from '../../../src/operations/restore/clone/plan-clone.ts';
+import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
+import {
+  deployShop,
+  expectEnd,
+  failAfterWrites,
+  failDeploy,
+  getRecord,
+  OLD,
+  plan,
+  readDeclared,
+  readFile,
+  resume,
+  run,
+  SHOP,
+  undoneFolder,
+  volumes,
+} from './switch-fixture.ts';
+
+/** Writes to the volumes once the restored stack runs, and then fails its deploy. */
+function failWith(world: RestoreWorld, writes: Record<string, string>, id = 'r1'): void {
+  world.process.onMutation = (name) => {
+    if (name !== 'store.putApplied' || world.sim.deps.state.request.restores.get(id)?.phase !== 'switched') return;
+    for (const [volume, text] of Object.entries(writes)) world.data.set(volume, text);
+    world.process.onMutation = () => {};
+    throw new Fault('HOOK_FAILED', 'no');
+  };
+}
+
+describe.each(['rename', 'copy', 'refused'] as const)('on a host whose method is %s', (method) => {
+  it('keeps the volume and the folder for a week, and says where', async () => {
+    const { world, archive } = await deployShop(method);
+    const planned = await plan(world, { archive });
+    failAfterWrites(world);
+    const { message } = await faultOf(run(world, planned));
+    expectEnd(world, 'failed', 'late order');
+    const folder = undoneFolder(world);
+    expect(readFile(`${folder}/content`)).toBe('late conf');
+    for (const place of ['shop_data_undone_g1', folder]) {
+      expect(message).toContain(place);
+      expect(getRecord(world)?.fault?.message).toContain(place);
+    }
+    expect(await removeExpiredData(world.ctx, never)).toEqual([]);
+    await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    expect([...(await removeExpiredData(world.ctx, never))].sort()).toEqual([folder, 'shop_data_undone_g1']);
+    expect(existsSync(folder)).toBe(false);
+    expectEnd(world, 'failed');
+  });
+});
+
+it('keeps the data if the deploy fails after a crash, because the stack may have run meanwhile', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  world.restart();
+  world.process.crashBefore = 'store.putApplied';
+  await expect(run(world, planned)).rejects.toThrow();
+  world.restart();
+  world.data.set('shop_data', 'late order');
+  world.sim.world.remove('shop-web-1');
+  failDeploy(world);
+  await faultOf(resume(world));
+  expectEnd(world, 'failed', 'late order');
+});
+
+it('keeps the data of each attempt with the same plan', async () => {
+  const { world, archive } = await deployShop('rename', { isShared: false });
+  const planned = await plan(world, { archive });
+  for (const id of ['r1', 'r2']) {
+    failWith(world, { shop_data: `order of ${id}` }, id);
+    await faultOf(run(world, planned, id));
+  }
+  expect(world.data.get('shop_data_undone_g1')).toBe('order of r1');
+  expect(world.data.get('shop_data_undone2_g1')).toBe('order of r2');
+  expect(readDeclared(world)).toEqual(OLD);
+});
+
+describe('a new stack', () => {
+  it('leaves its data behind, also in a volume that the archive lacks, and its name stays free', async () => {
+    const compose = `${SHOP.replace('[data:/data', '[data:/data, uploads:/uploads, unused:/unused')}  uploads: {}\n  unused: {}\n`;
+    const { world, archive } = await deployShop('rename', { compose, isShared: false });
+    const planned = await plan(world, { archive, target: 'copy' });
+    failWith(world, { copy_data: 'late order', copy_uploads: 'photo' });
+    await faultOf(run(world, planned));
+    expect(volumes(world).filter((name) => name.startsWith('copy'))).toEqual([
+      'copy_data_undone_g1',
+      'copy_uploads_undone',
+    ]);
+    expect(readFile(`${undoneFolder(world, 'copy')}/content`)).toBe('archived conf');
+    expect(await findNameConflict(world.ctx, 'copy')).toBeNull();
+    await run(world, await plan(world, { archive, target: 'copy' }), 'r2');
+    expect(world.readMount('copy-web-1', '/data')).toBe('archived data');
+    expect(world.data.get('copy_data_undone_g1')).toBe('late order');
+    expect(world.data.get('copy_uploads_undone')).toBe('photo');
+  });
+
+  it('keeps a volume that it mounted under the staged name, and can be tried again with the same plan', async () => {
+    const compose = SHOP.replace('data: {}', 'data: { name: shop_data }');
+    const { world, archive } = await deployShop('rename', { compose, isShared: false });
+    const planned = await plan(world, { archive, target: 'copy' });
+    failWith(world, { copy_data_g1: 'late order' });
+    await faultOf(run(world, planned));
+    await run(world, planned, 'r2');
+    expect(world.data.get('copy_data_undone_g1')).toBe('late order');
+    expect(world.readMount('copy-web-1', '/data')).toBe('archived data');
+  });
+});
+
+it('leaves data that cannot be moved where it was staged, and never stages over it', async () => {
+  const { world, archive } = await deployShop('none', { isShared: false });
+  const planned = await plan(world, { archive });
+  failWith(world, { shop_data_g1: 'late order' });
+  expect((await faultOf(run(world, planned))).message).toContain('volume shop_data_g1');
+  expect(world.readMount('shop-web-1', '/data')).toBe('damaged data');
+  expect(readFile(`${world.sim.dir}/stacks/shop/tree/.generation-1/stacks/shop/conf/content`)).toBe('archived conf');
+  expect((await faultOf(run(world, planned, 'r2'))).code).toBe('PLAN_STALE');
+  await run(world, await plan(world, { archive }), 'r3');
+  expect(world.data.get('shop_data_g1')).toBe('late order');
+});
