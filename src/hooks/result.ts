@@ -34,7 +34,9 @@ function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
       const last = records.at(-1);
       const log = last?.result === 'failed' ? last.tail.slice(-ERROR_LOG_LINES) : [];
       const read = last ? { read: `windlass hooks log ${run.stack} ${run.phase} ${last.id}` } : {};
-      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, log } });
+      const command = last?.result === 'failed' &&
+        last.exitCode !== null && { action: last.id, exitCode: last.exitCode };
+      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, ...command, log } });
     }
     case 'cancelled':
     case 'superseded':

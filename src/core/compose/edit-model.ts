@@ -20,3 +20,8 @@ export const withReplicas = (model: Model, name: string, count: number): Model =
     if (service.deploy) service.deploy.replicas = count;
     if (!service.deploy || service.scale !== undefined) service.scale = count;
   });
+
+export const withoutPreStartHooks = (model: Model): Model =>
+  editModel(model, ({ services }) => {
+    for (const service of Object.values(services)) delete service.pre_start;
+  });

@@ -49,8 +49,11 @@ export interface ComposeService
   readonly ulimits?: Named<number | Keys<'soft' | 'hard', number>>;
   readonly logging?: Keys<'driver'> & Keys<'options', Named<string>>;
   readonly credential_spec?: Keys<'file' | 'registry'>;
+  readonly pre_start?: readonly PreStartHook[];
   readonly pre_stop?: readonly ComposeHook[];
 }
+
+export type PreStartHook = Partial<ComposeHook> & Keys<'image'>;
 
 export interface ComposeHook extends Keys<'user' | 'working_dir'>, Keys<'privileged', boolean> {
   readonly command: readonly string[];

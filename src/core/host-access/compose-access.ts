@@ -21,10 +21,12 @@ const shareNamespace = (name: string, grant?: string): Rule =>
     (value) => (grant && value === 'host' ? parseGrant('namespaces', grant) : undefined),
   );
 
-const checkHooks: Rule = (hooks) =>
-  asList(hooks).some((hook) => asFields(hook).privileged)
-    ? [{ kind: 'privilege', description: 'runs a privileged command' }]
-    : [];
+const HOOK_RULES: Rules = {
+  ...allowKeys('command environment image per_replica user working_dir'),
+  privileged: always('privilege', 'runs a privileged command'),
+};
+
+const checkHooks: Rule = (hooks, boundary) => asList(hooks).flatMap((hook) => applyRules(HOOK_RULES, hook, boundary));
 
 const checkContext = (context: unknown, boundary: Boundary): readonly Reach[] =>
   REMOTE_CONTEXT.test(String(context)) ? [] : checkPath(context, boundary, 'builds from');
@@ -96,9 +98,13 @@ const SERVICE_RULES: Rules = {
   runtime: unless(/^runc$/, 'privilege', (name) => `uses the runtime ${name}`),
   // runc hands `org.systemd.property.*` to systemd, which can then run a command on the host.
   annotations: always('privilege', 'passes annotations to the container runtime'),
+  pre_start: checkHooks,
   post_start: checkHooks,
   pre_stop: checkHooks,
   use_api_socket: always('socket', 'uses the Docker socket'),
+  provider: always('privilege', 'is provided by a program of the host'),
+  models: always('socket', "uses the host's model runner"),
+  credential_spec: always('privilege', "uses the host's credentials"),
   network_mode: shareNamespace('network', 'network'),
   pid: shareNamespace('process', 'pid'),
   ipc: shareNamespace('IPC', 'ipc'),
@@ -175,6 +181,8 @@ const NETWORK_RULES: Rules = {
 const FILE_RULES: Rules = {
   ...allowKeys('content environment external labels name template_driver'),
   file: (file, boundary) => checkBind(file, boundary, true),
+  driver: always('socket', "comes from a plugin of the host's engine"),
+  driver_opts: always('socket', "passes options to a plugin of the host's engine"),
 };
 
 const SECTIONS: Readonly<Record<string, Rules>> = {

@@ -64,6 +64,8 @@ export function listRequiredImages(
     if (!pin) requireImage(service, service.image, service.build ? service : findBuilder(desired, service.image));
     else if (!findPinnedImage(index, pin)) pull.set(requireDigest(service, pin), readPlatform(service));
     for (const image of listAuxiliaryImages(service)) {
+      // A hook with the image of its service runs the service's pin.
+      if (image === service.image && !hasImageMount(service, image)) continue;
       const builder = findBuilder(desired, image);
       if (builder || !findObservedImage(index, image)) requireImage(service, image, builder);
     }
@@ -101,6 +103,9 @@ function requireDigest(service: DesiredService, pin: ImagePin): string {
     { data: { image: pin.id, service: service.name } },
   );
 }
+
+const hasImageMount = (service: DesiredService, image: string): boolean =>
+  listServiceMounts(service).some((mount) => mount.kind === 'image' && mount.name === image);
 
 /** Lists the images of `pre_start` hooks and `type: image` mounts, which Compose needs only after it stops a container. */
 export const listAuxiliaryImages = (service: DesiredService): readonly string[] => [

@@ -23,6 +23,7 @@ import type { Variant } from './variant.ts';
 
 /** These keys give no access to the host, but they expose a container or take a name that the live stack has. */
 const EXPOSING_KEYS = ['ports', 'container_name', 'labels', 'label_file', 'logging', 'external_links', 'mac_address'];
+const HOOK_KEYS = ['pre_start', 'post_start', 'pre_stop'];
 const MEMORY_KEYS = ['mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
 /**
  * A build cannot do without these keys. If one reaches the host, it is reported as an obstacle instead of being
@@ -68,7 +69,8 @@ export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal' | 'i
   readonly isSwarm: boolean;
 }
 
-export interface SandboxedProject extends Required<Pick<Sandbox, 'omitted' | 'images' | 'lostAccess' | 'liveNames'>> {
+export interface SandboxedProject
+  extends Required<Pick<Sandbox, 'omitted' | 'omittedByService' | 'unknown' | 'images' | 'lostAccess' | 'liveNames'>> {
   /**
    * The keys of the empty volumes that replace host folders, external volumes and volumes with driver options. It is
    * unknown which user owns the files in the replaced storage.
@@ -95,6 +97,8 @@ class ProjectSandbox {
   readonly #input: SandboxInput;
   readonly #boundary: Boundary;
   readonly #omitted = new Set<string>();
+  readonly #omittedByService = new Map<string, readonly string[]>();
+  readonly #unknown = new Set<string>();
   readonly #lostAccess = new Map<string, readonly string[]>();
   readonly #emptyVolumes = new Set<string>();
   /** Maps each name of an image that the live stack builds to the name under which the sandboxed stack builds it. */
@@ -126,6 +130,8 @@ class ProjectSandbox {
     return {
       text: JSON.stringify({ ...sandboxed, networks: this.#listNetworks(), volumes: this.#listVolumes() }),
       omitted: [...this.#omitted],
+      omittedByService: Object.fromEntries(this.#omittedByService),
+      unknown: [...this.#unknown],
       lostAccess: Object.fromEntries(this.#lostAccess),
       liveNames: { networks: this.#listLiveNames('networks'), volumes: this.#listLiveNames('volumes') },
       emptyVolumes: [...this.#emptyVolumes],
@@ -145,10 +151,27 @@ class ProjectSandbox {
   #allows(part: Fields): boolean {
     const found = listHostAccess(part, this.#boundary);
     for (const access of found) {
-      this.#omitted.add(describeHostAccess(access));
-      if (access.key[0] === 'services') this.#recordLoss(String(access.key[1]), access.kind);
+      const [section = '', name = ''] = access.key;
+      const description = describeHostAccess(access);
+      this.#omit(description, this.#listUsers(section, name));
+      if (access.kind === 'unknown') this.#unknown.add(description);
+      if (section === 'services') this.#recordLoss(name, access.kind);
     }
     return found.length === 0;
+  }
+
+  /** Lists the services that an entry of the Compose model concerns. */
+  #listUsers(section: string, name: string): readonly string[] {
+    if (section !== 'configs' && section !== 'secrets') return [name];
+    return Object.entries(this.#model.services).flatMap(([service, definition]) =>
+      definition[section]?.some(({ source }) => source === name) ? service : [],
+    );
+  }
+
+  #omit(description: string, services: readonly string[]): void {
+    this.#omitted.add(description);
+    for (const service of services)
+      this.#omittedByService.set(service, [...new Set([...(this.#omittedByService.get(service) ?? []), description])]);
   }
 
   #recordLoss(service: string, kind: string): void {
@@ -194,7 +217,7 @@ class ProjectSandbox {
     if (!this.#input.standIns?.folders.includes(unescapeDollars(source))) return mount;
     const key = toEmptyVolumeKey(unescapeDollars(source));
     this.#emptyVolumes.add(key);
-    this.#omitted.add(`service ${service} has an empty folder in place of ${unescapeDollars(source)}`);
+    this.#omit(`service ${service} has an empty folder in place of ${unescapeDollars(source)}`, [service]);
     this.#recordLoss(service, 'path');
     const targets = all.map((other) => other.target);
     return { type: 'volume', source: key, target, ...planEmptyMount(target, mount.read_only === true, targets) };
@@ -206,7 +229,7 @@ class ProjectSandbox {
    */
   #attach(service: string, { aliases, ipv4_address: address }: Fields): Fields | null {
     const { imitation, isSwarm } = this.#input;
-    if (address) this.#omitted.add(`service ${service} has the fixed address ${address}`);
+    if (address) this.#omit(`service ${service} has the fixed address ${address}`, [service]);
     const project = imitation && getProjectName(imitation.original);
     const names = [
       ...asList(aliases),
@@ -274,7 +297,7 @@ class ProjectSandbox {
     const volumes = this.#model.services[name]?.volumes?.map((mount, _index, all) =>
       this.#imitateMount(name, mount, all),
     );
-    const imitated = { ...declared, ...(volumes && { volumes }) };
+    const imitated = { ...declared, ...(volumes && { volumes }), ...this.#confineHooks(declared, toModel) };
     const allowed = this.#dropAccess(without(imitated, [...EXPOSING_KEYS, 'build', 'deploy', 'image']), toModel);
     const keepsMode = /^(?:none$|service:)/.test(String(mode));
     const service = {
@@ -301,6 +324,19 @@ class ProjectSandbox {
     const { rehearsal, isSwarm } = this.#input;
     if (!rehearsal) return service;
     return { ...limitMemory(service, rehearsal.memoryBytes), ...(isSwarm ? {} : { oom_score_adj: KILL_FIRST }) };
+  }
+
+  /** A hook may be a migration, so it runs even if it has to do without some of its keys. */
+  #confineHooks(service: Fields, toModel: (fields: Fields) => Fields): Fields {
+    const confine = (key: string, { image, ...fields }: Fields): Fields => {
+      const kept = this.#dropAccess(fields, (field) => toModel({ [key]: [field] }));
+      if (!image || image === service.image) return kept;
+      return { ...kept, image: this.#images[normalizeImageTag(String(image))] ?? image };
+    };
+    const keys = HOOK_KEYS.filter((key) => service[key]);
+    return Object.fromEntries(
+      keys.map((key) => [key, asList(service[key]).map((hook) => confine(key, asFields(hook)))]),
+    );
   }
 
   /**

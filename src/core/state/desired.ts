@@ -194,6 +194,10 @@ export interface Sandbox {
   readonly omitted: readonly string[];
   /** By service, the kinds of access that the live stack has and its temporary copy lacks. */
   readonly lostAccess?: Readonly<Record<string, readonly string[]>>;
+  /** By service, the entries of `omitted` that concern it. */
+  readonly omittedByService?: Readonly<Record<string, readonly string[]>>;
+  /** The entries of `omitted` that are dropped only because Windlass does not know what they do. */
+  readonly unknown?: readonly string[];
   /** By service, the container's side of the TCP ports that the live stack publishes. */
   readonly ports?: Readonly<Record<string, readonly number[]>>;
   /** A mounted host file is replaced with a duplicate. This maps the path of each duplicate to the file's real path. */

@@ -24,7 +24,12 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
     .filter(({ pin, name }) => name !== pin.reference);
   if (renamed.length === 0) return model;
   return editModel(model, ({ services }) => {
-    for (const { service, name } of renamed) Object.assign(services[service] ?? {}, { image: name });
+    for (const { service, name } of renamed) {
+      const definition = services[service] ?? {};
+      // Compose writes the service's image into each `pre_start` hook that names none.
+      for (const hook of definition.pre_start ?? []) if (hook.image === definition.image) hook.image = name;
+      definition.image = name;
+    }
   });
 }
 

@@ -2,10 +2,11 @@
 import { hasFullFirstBoot } from '../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
-import { describeAction, flattenActions, isHttpAction } from '../../core/hook/action.ts';
+import { describeAction, flattenActions, type HookAction, isHttpAction } from '../../core/hook/action.ts';
 import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Neighbour } from '../restore/drill/neighbours.ts';
 import type { Revision } from './copy-commit.ts';
@@ -35,19 +36,19 @@ export function explainIsolation(taken: readonly string[]): string {
 
 /** Lists the host access that the sandbox has taken from a copy's services and from the jobs of its update. */
 export function listOmittedAccess({ stack, snapshot, resolved: { desired } }: Revision): readonly string[] {
-  const jobs = REHEARSED_PHASES.flatMap((phase) =>
-    flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
-      action.kind === 'job' && action.job.context === 'container' ? action.job : [],
-    ),
+  const actions = REHEARSED_PHASES.flatMap((phase) =>
+    flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions),
   );
-  return [
-    ...(desired.sandbox?.omitted ?? []),
-    ...jobs.flatMap(({ name, volumes }) =>
-      (volumes ?? [])
-        .flatMap((volume) => findJobEscape(desired, volume) ?? [])
-        .map((access) => `job ${name} ${access}`),
-    ),
-  ];
+  return [...(desired.sandbox?.omitted ?? []), ...actions.flatMap((action) => listJobEscapes(desired, action))];
+}
+
+/** Lists the mounts that the sandbox has taken from the action, if that is a job. */
+export function listJobEscapes(desired: Desired, action: HookAction): readonly string[] {
+  if (action.kind !== 'job' || action.job.context !== 'container') return [];
+  const { name, volumes } = action.job;
+  return (volumes ?? [])
+    .flatMap((volume) => findJobEscape(desired, volume) ?? [])
+    .map((access) => `job ${name} ${access}`);
 }
 
 /** Lists what the rehearsal does not exercise. `update` is the evaluation of the live stack, not of its copy. */

@@ -38,6 +38,7 @@ import {
 import { findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import type { CopyContexts } from './copy-commit.ts';
+import { describeLeftOut, type FailedMigration, findFailedMigration } from './failed-migration.ts';
 import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
@@ -56,6 +57,9 @@ const PREPARATIONS: Readonly<Record<string, string>> = {
 
 /** These steps do not depend on the stack's data, so missing data is no excuse if they fail. */
 const STEPS_WITHOUT_DATA = ['plan', 'pull', 'build'];
+
+/** By these steps, the update has come up, so it no longer matters whether the version before it did. */
+const STEPS_AFTER_START = ['post_update', 'post_deployed', 'tables', 'test'];
 
 export class Trial {
   readonly #ctx: OperationContext;
@@ -90,6 +94,11 @@ export class Trial {
    * fails, which may be long after its start, the update is not to blame.
    */
   #bystanders: readonly string[] = [];
+  /** The settings that the copy lacks only because Windlass does not know them. With any, the rehearsal cannot pass. */
+  #unknown: readonly string[] = [];
+  #failedMigration: FailedMigration | null = null;
+  /** The one-shots of the version before the update that have failed on the copy, which was started without them. */
+  #skippedOneShots: readonly string[] = [];
 
   constructor(
     ctx: OperationContext,
@@ -148,6 +157,7 @@ export class Trial {
 
     this.#step = 'isolate';
     const { store } = ctx.deps;
+    this.#skippedOneShots = store.applied(this.#copy)!.failedOneShots ?? [];
     const before = listOmittedAccess(await loadDeployedSubject(isolated, store.applied(this.#copy)!, signal));
     if (planned.applied) followVolumes(ctx, this.#copy, planned.applied.desired, planned.resolved.desired);
     const evaluated = await planCopyUpdate(contexts, member, planned, planned.images.pins, signal);
@@ -155,12 +165,14 @@ export class Trial {
     this.#newAccess = omitted.filter((access) => !before.includes(access));
     const isUpdate = evaluated.diff.changes.length > 0;
     this.#gaps = [...(isUpdate ? [] : ['the archive already has this version, so nothing is updated']), ...this.#gaps];
-    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
-    this.#taken = [
-      ...this.#taken,
-      ...leftOut.map((name) => `service ${name} is left out, because it cannot run in isolation`),
-      ...omitted,
+    const unrepeated = this.#skippedOneShots.filter((name) => evaluated.failedOneShots?.includes(name));
+    this.#gaps = [
+      ...this.#gaps,
+      ...unrepeated.map((name) => `service ${name} has failed before the update, and does not run again`),
     ];
+    const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
+    this.#taken = [...this.#taken, ...leftOut.map(describeLeftOut), ...omitted];
+    this.#unknown = evaluated.resolved.desired.sandbox?.unknown ?? [];
     this.#bystanders = Object.entries(evaluated.resolved.desired.sandbox?.lostAccess ?? {})
       .filter(([, kinds]) => kinds.some((kind) => kind !== 'path'))
       .map(([name]) => name)
@@ -190,7 +202,12 @@ export class Trial {
       if (log) this.#run.keepLog(log);
       throw error;
     };
-    if (this.#update.failure) await fail(this.#update.failure.fault);
+    if (this.#update.failure) {
+      const { fault } = this.#update.failure;
+      const update = { planned, copy: evaluated, subjects: purpose.subjects, leftOut };
+      this.#failedMigration = await findFailedMigration(update, fault);
+      await fail(fault);
+    }
     const isUpgrade = this.#update.downtimeMs !== undefined;
     await this.#tables.compare(isolated, desired, isUpgrade, signal);
     // An upgrade also carries over roles, rights and settings, which a server has even without a table.
@@ -337,6 +354,11 @@ export class Trial {
           `the update was tried without services that depend on it: ${this.#clients.join(', ')}. ${explainIsolation(this.#taken)}`,
           'REHEARSAL_INCONCLUSIVE',
         );
+      if (this.#data === 'present' && this.#unknown.length > 0)
+        return undecided(
+          `the update was tried without settings that this version of Windlass does not know: ${this.#unknown.join('; ')}`,
+          'REHEARSAL_INCONCLUSIVE',
+        );
       const bulk = this.#members.flatMap(({ bulk = [] }) => bulk.map(({ label }) => label));
       const limit = bulk.length > 0 ? `, without most files of ${bulk.join(', ')}` : '';
       if (this.#data === 'present')
@@ -360,16 +382,22 @@ export class Trial {
 
   /** Says why the update may not be to blame for the error, or returns null. */
   #findExcuse(fault: Fault): string | null {
+    const migration = this.#failedMigration;
     if (!STEPS_WITHOUT_DATA.includes(this.#step)) {
-      if (this.#earlierFault)
+      // The version before may have failed for a reason of its own, such as data that a failed release has migrated.
+      const mayShareCause = !migration || migration.lacks.length > 0 || migration.missesNetwork;
+      if (this.#earlierFault && mayShareCause && !STEPS_AFTER_START.includes(this.#step))
         return `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`;
+      if (migration && mayShareCause && this.#skippedOneShots.includes(String(fault.data['service'])))
+        return `${fault.message}, as it did before the update. ${explainIsolation(this.#taken)}`;
       if (this.#bystanders.includes(String(fault.data['service'])))
         return `${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`;
     }
     const preparation = PREPARATIONS[this.#step];
     if (preparation !== undefined) return preparation + fault.message;
-    if (this.#newAccess.length > 0)
-      return `the update may need what no copy gets: ${fault.message}. ${explainIsolation(this.#newAccess)}`;
+    const newAccess = this.#newAccess.filter((access) => !migration?.unrelated.includes(access));
+    if (newAccess.length > 0)
+      return `the update may need what no copy gets: ${fault.message}. ${explainIsolation(newAccess)}`;
     return null;
   }
 

@@ -2,7 +2,9 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { Semaphore, sharePending } from '../../core/async/concurrency.ts';
+import { withoutPreStartHooks } from '../../core/compose/edit-model.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
+import { hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { Fault } from '../../core/fault.ts';
 import { withDeclaredDigests } from '../../core/render/carry-digests.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
@@ -38,6 +40,10 @@ export interface ResolveOptions {
   /** Overrides the stack's data locations. */
   readonly generation?: Generation;
 }
+
+/** Compose cannot confine the `pre_start` hooks of a sandboxed stack, so Windlass runs them as jobs instead. */
+const confineModel = ({ sandbox, services }: Desired, model: Model): Model =>
+  sandbox && services.some(hasPreStartHooks) ? withoutPreStartHooks(model) : model;
 
 type Outcome = { readonly result: ResolveResult; readonly model: Model };
 
@@ -125,7 +131,7 @@ export class Resolver {
         const model = await loadModel(signal);
         await keep(model);
         return {
-          ...model,
+          ...confineModel(desired, model),
           formerNetworkHashes: Object.fromEntries(
             desired.networks.flatMap(({ name, formerHash }) => (formerHash ? [[name, formerHash]] : [])),
           ),
@@ -154,7 +160,7 @@ export class Resolver {
     const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
     if (errors.length > 0) throw new InvalidStack(errors);
     if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
-    return { desired: result.desired, model };
+    return { desired: result.desired, model: confineModel(result.desired, model) };
   }
 
   #parse(model: Model): ComposeProject {

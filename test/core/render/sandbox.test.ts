@@ -115,6 +115,8 @@ describe('a sandboxed project', () => {
     { volumes_from: ['container:shop-db-1'] },
     { use_api_socket: true },
     { post_start: [{ command: ['true'], privileged: true }] },
+    { pre_start: [{ command: ['true'], privileged: true }] },
+    { pre_start: [{ command: ['true'], network_mode: 'host' }] },
     { deploy: { resources: { reservations: { devices: [{ capabilities: ['gpu'] }] } } } },
     { build: { context: '/scratch', network: 'host', ssh: ['default'], cache_from: ['type=local,src=/etc'] } },
     { a_key_of_a_later_compose: true },
@@ -123,6 +125,34 @@ describe('a sandboxed project', () => {
     expect(listHostAccess(model, { project: 'shop-drill', folders: ['/scratch'] })).toEqual([]);
     expect(omitted).not.toEqual([]);
   });
+
+  it('keeps a hook without its access to the host, and gives it the images of the copy', () => {
+    const hooks = [
+      { command: ['migrate'], image: 'app:1', privileged: true },
+      { image: 'tool:1', user: '1' },
+      { image: 'other:1' },
+    ];
+    const services = {
+      web: { image: 'app:1', build: { context: '/scratch' }, pre_start: hooks },
+      tool: { image: 'tool:1', build: { context: '/scratch' } },
+    };
+    const { model, omittedByService, unknown } = sandbox({ services });
+    expect(model.services.web.pre_start).toEqual([
+      { command: ['migrate'] },
+      { image: 'shop-drill-tool', user: '1' },
+      { image: 'other:1' },
+    ]);
+    expect(omittedByService).toEqual({ web: ['service web runs a privileged command'] });
+    expect(unknown).toEqual([]);
+  });
+
+  it.each([{ later: 1 }, { build: { context: '/scratch', later: 1 } }, { pre_start: [{ later: 1 }] }])(
+    'tells the unknown key in %j from access to the host',
+    (fields) => {
+      const { unknown } = sandbox({ services: { web: { image: 'web:1', privileged: true, ...fields } } });
+      expect(unknown).toEqual([expect.stringContaining('`later`')]);
+    },
+  );
 
   it('keeps the name of a restored anonymous volume', () => {
     const mount = { service: 'web', target: '/data', name: 'f'.repeat(64) };

@@ -339,6 +339,72 @@ describe('data that is not in the archive', () => {
   });
 });
 
+describe('a migration that fails where the old version does not come up', () => {
+  const settings = { safeUpdates: 'when-possible' };
+  const VPN = { image, cap_add: ['NET_ADMIN'] };
+  const asOneShot = (script, migrate = {}, others = {}) => ({
+    app: { depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+    services: { migrate: { image, command: ['sh', '-c', script], ...migrate }, ...others },
+  });
+  const asHook = (script) => ({ app: { pre_start: [{ command: ['sh', '-c', script] }] } });
+  const asJob = (script) => ({
+    settings: { ...settings, hooks: { pre_update: [{ job: 'migrate' }] } },
+    files: { 'shop/migrate.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: app\nscript: ${script}\n` },
+  });
+
+  async function update(declareWith, script) {
+    const t = await deployShop({ settings, ...declareWith('echo fine') });
+    await t.backUp();
+    t.breakService('shop-drill/app');
+    const fault = await t.apply(declareWith(script));
+    return { fault, rehearsal: t.listRuns('rehearsal')[0].rehearsal };
+  }
+
+  it.each([
+    ['a one-shot', asOneShot],
+    ['a `pre_start` hook', asHook],
+    ['a job', asJob],
+    ['a one-shot beside a service that needs the host', (script) => asOneShot(script, {}, { vpn: VPN })],
+    [
+      'a one-shot beside a new such service',
+      (script) => asOneShot(script, {}, /exit/.test(script) ? { vpn: VPN } : {}),
+    ],
+  ])('holds the update if it is %s', async (_what, declareWith) => {
+    const { fault, rehearsal } = await update(declareWith, 'echo duplicate key; exit 1');
+    expect(fault).toMatchObject({ code: 'REHEARSAL_FAILED' });
+    expect(rehearsal.log).toEqual(['duplicate key']);
+    expect(rehearsal.notExercised.join()).toContain('the version before the update did not come up');
+  });
+
+  it.each([
+    ['has lost a capability', 'exit 1', (script) => asOneShot(script, VPN)],
+    ['needs a service that has', 'exit 1', (script) => asOneShot(script, { depends_on: ['vpn'] }, { vpn: VPN })],
+    ['finds no way out', 'echo Network is unreachable; exit 1', asOneShot],
+  ])('is inconclusive if it %s', async (_why, script, declareWith) => {
+    const { rehearsal } = await update(declareWith, script);
+    expect(rehearsal).toMatchObject({ outcome: 'inconclusive', code: 'ONE_SHOT_FAILED' });
+  });
+});
+
+describe('a `pre_start` hook', () => {
+  const withHook = (script) => ({ app: { pre_start: [{ command: ['sh', '-c', script] }] } });
+
+  it('runs on the copy, which reaches both verdicts', async () => {
+    const t = await deployShop(withHook('echo first'));
+    await t.backUp();
+    expect(await t.rehearse(withHook('echo second'))).toMatchObject({ outcome: 'passed' });
+    expect(await t.rehearse(withHook('echo no table; exit 3'))).toMatchObject({ outcome: 'failed', log: ['no table'] });
+  });
+
+  it('cannot pass without a key that Windlass does not know', async () => {
+    const t = await deployShop();
+    await t.backUp();
+    const result = await t.rehearse({ app: { pre_start: [{ command: ['true'], later: 1 }] } });
+    expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
+    expect(result.message).toContain('`later`');
+  });
+});
+
 describe('safe updates', () => {
   const settings = { safeUpdates: true };
 

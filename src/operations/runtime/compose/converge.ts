@@ -11,6 +11,7 @@ import { findForbiddenChange } from '../forbidden-changes.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
+import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
 import { rollOut } from './rollout.ts';
@@ -115,7 +116,7 @@ async function restartContainers(run: ConvergeRun, changes: readonly Change[]): 
       const up = await run.buildUpInput([change.service]);
       const replicas = (await run.observeService(change.service)).filter(({ state }) => RUNNING.has(state));
       await stopService(run, replicas, 'interrupt');
-      await engine.up(up);
+      await (needsPreStartJobs(run, up) ? upWithPreStartJobs(run, up) : engine.up(up));
     } else await engine.restart(change.id, run.signal);
   }
 }

@@ -6,6 +6,7 @@ import { listDependencies } from '../../../core/diff/stages.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
 import type { ConvergeRun } from './converge-run.ts';
+import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { mustFinish } from './wait.ts';
 
 const POLL_MS = 500;
@@ -13,6 +14,7 @@ const POLL_MS = 500;
 export async function upUntilSuperseded(run: ConvergeRun, input: UpInput): Promise<void> {
   const { engine, clock } = run.deps;
   const { newer } = run;
+  if (needsPreStartJobs(run, input)) return upWithPreStartJobs(run, input);
   if (!newer || input.noStart) return engine.up(input);
   const ended = new AbortController();
   const abandoned = new AbortController();

@@ -1,0 +1,77 @@
+// Finds the migration of an update that has failed on a rehearsal's copy, and what the copy's isolation has to do with it.
+import type { Fault } from '../../core/fault.ts';
+import { flattenActions, type HookAction } from '../../core/hook/action.ts';
+import { renderHooks } from '../../core/render/hooks.ts';
+import { withDependencies } from '../../core/render/only-services.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { listJobEscapes } from './gaps.ts';
+
+/** What the common resolvers and network libraries print if there is no way out of a network. */
+const NO_WAY_OUT =
+  /network is unreachable|no route to host|bad address '|(?:not|unable to) resolve host|failure (?:in name resolution|resolving)|name or service not known|name does not resolve|could not translate host name|no such host|server misbehaving|getaddrinfo|UnknownHostException|\b(?:ENETUNREACH|EHOSTUNREACH|EAI_AGAIN|ENOTFOUND)\b/i;
+
+export interface FailedMigration {
+  /** Describes what the isolation has taken from the migration, and from the services that it depends on. */
+  readonly lacks: readonly string[];
+  /** Describes what the isolation has taken from other services only. */
+  readonly unrelated: readonly string[];
+  /** Whether the migration's output says that it could not reach another host. */
+  readonly missesNetwork: boolean;
+}
+
+export interface FailedUpdate {
+  /** The update as the live stack would get it. */
+  readonly planned: EvaluatedStack;
+  /** The update as the copy has got it. */
+  readonly copy: EvaluatedStack;
+  /** The services that the update changes. */
+  readonly subjects: readonly string[];
+  /** The services that the copy runs without. */
+  readonly leftOut: readonly string[];
+}
+
+export const describeLeftOut = (service: string): string =>
+  `service ${service} is left out, because it cannot run in isolation`;
+
+/**
+ * Returns null unless the error is that of a migration: a one-shot or `pre_start` hook that the live update would run
+ * too, or a command of the update's hooks that has run to its end.
+ */
+export async function findFailedMigration(update: FailedUpdate, fault: Fault): Promise<FailedMigration | null> {
+  const action = findFailedCommand(update.copy, fault);
+  const oneShot = findFailedOneShot(update, fault);
+  if (!action && !oneShot) return null;
+  const service = action ? getService(action) : oneShot;
+  const needed = withDependencies(await update.planned.resolved.project(), service ? [service] : []);
+  const { desired } = update.copy.resolved;
+  const omitted = desired.sandbox?.omittedByService ?? {};
+  const lacks = [
+    ...needed.flatMap((name) => (update.leftOut.includes(name) ? describeLeftOut(name) : (omitted[name] ?? []))),
+    ...(action ? listJobEscapes(desired, action) : []),
+  ];
+  const ofServices = Object.values(omitted).flat();
+  return {
+    lacks,
+    unrelated: ofServices.filter((access) => !lacks.includes(access)),
+    missesNetwork: NO_WAY_OUT.test(String(fault.data['log'] ?? '')),
+  };
+}
+
+function findFailedOneShot({ planned, subjects }: FailedUpdate, { code, data }: Fault): string | null {
+  const service = planned.resolved.desired.services.find(({ name }) => name === data['service']);
+  if (!service || (code !== 'ONE_SHOT_FAILED' && !service.oneShot)) return null;
+  const isDue = subjects.includes(service.name) || planned.diff.changes.some((one) => one.service === service.name);
+  return isDue ? service.name : null;
+}
+
+function findFailedCommand({ stack, snapshot }: EvaluatedStack, { code, data }: Fault): HookAction | undefined {
+  const { phase, action, exitCode } = data;
+  if (code !== 'HOOK_FAILED' || exitCode === undefined) return undefined;
+  if (phase !== 'pre_update' && phase !== 'post_update') return undefined;
+  return flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).find(({ id }) => id === action);
+}
+
+function getService(action: HookAction): string | null {
+  if (action.kind === 'exec') return action.service;
+  return action.kind === 'job' && action.job.context !== 'http' ? action.job.service : null;
+}
