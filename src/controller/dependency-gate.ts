@@ -7,10 +7,16 @@ import type { UnreadyDependency } from '../core/status/outcome.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { listEarlierCopies } from '../operations/reconcile/earlier-copies.ts';
 import { needsWork } from '../operations/reconcile/needs-work.ts';
+import { isDown, isFixOfOutage, isServing } from '../operations/reconcile/outages.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
+import { findActivityInTheWay } from '../state/activities.ts';
 import type { ControllerScope } from './scope.ts';
 
-export type Blocker = UnreadyDependency & { readonly dependency: Dependency['kind'] };
+export interface Blocker extends UnreadyDependency {
+  readonly dependency: Dependency['kind'];
+  /** Set if the deploy fixes a stack that is down. It needs a provider that works, even if that is not up to date. */
+  readonly isUrgent?: boolean;
+}
 
 const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
   'Progressing',
@@ -44,8 +50,22 @@ export class DependencyGate {
   findBlocker(evaluated: EvaluatedStack): Blocker | null {
     const copy = this.#findUnreadyCopy(evaluated);
     if (copy) return copy;
-    const blockers = evaluated.dependencies.map(({ stack, kind }) => ({ provider: stack, dependency: kind }));
-    return blockers.find((blocker) => this.#isBlocking(evaluated.name, blocker)) ?? null;
+    return this.#listBlockingDependencies(evaluated)[0] ?? null;
+  }
+
+  /**
+   * Returns a dependency that has gone down, for a deploy that has passed `findBlocker` before its rehearsal. One that
+   * is merely being reconciled or backed up is no reason to start over.
+   */
+  findOutage(evaluated: EvaluatedStack): Blocker | null {
+    return this.#listBlockingDependencies(evaluated).find(({ provider }) => isDown(this.#scope.deps, provider)) ?? null;
+  }
+
+  #listBlockingDependencies(evaluated: EvaluatedStack): readonly Blocker[] {
+    const isUrgent = isFixOfOutage(this.#scope.deps, evaluated);
+    return evaluated.dependencies
+      .map(({ stack, kind }) => ({ provider: stack, dependency: kind, isUrgent }))
+      .filter((blocker) => this.#isBlocking(evaluated.name, blocker));
   }
 
   /** Records what the stack waits for, so that `release` requeues it. */
@@ -123,13 +143,16 @@ export class DependencyGate {
    * Whether `dependent` must still wait for `provider`. A Ready status is not enough if the provider is queued or being
    * reconciled, or if it is on a slower node, because that status may describe an older commit.
    */
-  #isBlocking(dependent: string, { provider, dependency }: Blocker): boolean {
-    const { queue, revision } = this.#scope;
+  #isBlocking(dependent: string, { provider, dependency, isUrgent }: Blocker): boolean {
+    const { deps, queue, revision } = this.#scope;
+    // A provider that has yet to create what the stack uses is needed in its new version.
+    const acceptsDeployed = isUrgent && dependency === 'declared' && isServing(deps, provider);
+    if (acceptsDeployed && findActivityInTheWay(deps, provider, 'rehearsal')) return false;
     if (queue.isBusy(provider)) return true;
     if (dependency === 'co-creator') return false;
     const ready = this.#readReady(provider);
     const mayLag = getNodeName(provider) !== getNodeName(dependent) && !revision.isRequestStack(provider);
-    return ready?.status !== 'True' || (mayLag && ready.revision !== revision.commit);
+    return (ready?.status !== 'True' && !acceptsDeployed) || (mayLag && ready?.revision !== revision.commit);
   }
 
   #readReady(stack: string): Condition | undefined {

@@ -8,7 +8,7 @@ import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Hold } from '../core/state/applied.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import { findContinuationTime } from '../core/swarm/paused-updates.ts';
-import type { Observer } from '../engine/observer.ts';
+import { multiplex, type Observer } from '../engine/observer.ts';
 import { concludeDeploy } from '../operations/deploy/conclude-deploy.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { findRollbackRequester } from '../operations/deploy/rollback.ts';
@@ -400,8 +400,22 @@ export class StackReconciler {
     // Check the holds again just before the lease is taken, because a restore may have started.
     const hold = findHold();
     if (hold) return this.#report(run, evaluated, getHoldOutcome(hold));
-    const fault = await this.#deploy(run, evaluated, interrupted);
+    const collectFacts = (planned: EvaluatedStack) => ({ ...this.#collectFactsAgain(planned), predecessorWindows });
+    const fault = await this.#deploy(run, evaluated, interrupted, collectFacts);
     return this.#finish(run, evaluated, { ...facts, hold: findHold() }, fault);
+  }
+
+  /** The facts after a rehearsal, during which a commit may have suspended the stack or declared a freeze. */
+  #collectFactsAgain(planned: EvaluatedStack): StackFacts {
+    const { deps, revision } = this.#scope;
+    const declared = revision.snapshot?.fleet.stacks.get(planned.name) ?? planned.stack;
+    const evaluated = { ...planned, stack: { ...planned.stack, windows: declared.windows } };
+    return collectStackFacts(
+      deps,
+      evaluated,
+      revision.findHold(declared),
+      this.#parts.dependencyGate.findOutage(planned),
+    );
   }
 
   /**
@@ -431,9 +445,16 @@ export class StackReconciler {
     { name, trigger, snapshot }: Reconcile,
     evaluated: EvaluatedStack,
     interrupted: Fault | null,
+    collectFacts: (planned: EvaluatedStack) => StackFacts,
   ): Promise<Fault | null> {
     const { deps, ctx, revision, reporter, stop, abort } = this.#scope;
-    const { deploys, progress } = this.#parts;
+    const { deploys, progress, dependencyGate } = this.#parts;
+    // The fix of a dependent stack does not wait for a rehearsal, whose notes show that one has begun.
+    const releasing: Observer = {
+      onNote(_phase, _target, step) {
+        if (step === 'rehearse') dependencyGate.release(name);
+      },
+    };
     try {
       const { failures, removed } = await deploys.track(name, snapshot, (superseded) =>
         deploy({
@@ -445,11 +466,13 @@ export class StackReconciler {
           signal: abort,
           worker: this.#slots,
           superseded: new Map([[name, superseded]]),
+          policy: CONTROLLER_POLICY,
+          collectFacts,
           getNewest: () => revision.snapshot,
           ...(interrupted ? { interruptedHooks: new Map([[name, interrupted]]) } : {}),
           // Use the newest commit even for a rolled back stack, or stacks added since would look like prune candidates.
           outgoing: revision.snapshot ? listOutgoingStacks(deps, revision.snapshot.fleet).pruned : [],
-          ...(progress ? { progress: progress(name) } : {}),
+          progress: multiplex(releasing, progress?.(name)),
         }),
       );
       for (const { stack } of removed) reporter.logEvent(publishUninstalled(deps, stack, revision.commit));

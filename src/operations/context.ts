@@ -41,6 +41,8 @@ export type RehearseUpdate = (
     readonly timeoutMs: number | null;
     /** Whether an earlier failed rehearsal of this update is reused instead of repeated. A passed one always is. */
     readonly reusesFailure: boolean;
+    /** Whether the rehearsal takes the node's turn from any other. */
+    readonly isUrgent: boolean;
   },
 ) => Promise<Rehearsal>;
 

@@ -9,7 +9,7 @@ import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { readRecord } from '../../src/bootstrap/settings/record.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
-import { listRehearsals } from '../../src/operations/rehearse/stored-results.ts';
+import { listRehearsals } from '../../src/state/rehearsal-results.ts';
 import { State } from '../../src/state/state.ts';
 import {
   ENGINE_GOLDENS,

@@ -11,7 +11,11 @@ const NET_RAW = 1n << 13n;
 let fleet: Fleet;
 
 useCompose5();
-afterAll(() => fleet?.dispose());
+afterAll(async () => {
+  await fleet?.dispose();
+  const images = docker('images', '-q', '--filter', `label=com.docker.compose.project=${SHOP}`).split('\n');
+  if (images[0]) docker('rmi', '-f', ...new Set(images));
+});
 
 /** The hook writes where its service could not, and needs the database to be up. */
 const declare = (version: number, script: string) => ({

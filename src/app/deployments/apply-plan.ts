@@ -28,7 +28,7 @@ import {
   updateStatus,
   updateWaitingStatuses,
 } from './record-status.ts';
-import { findHolds } from './select-work.ts';
+import { findHolds, selectWork } from './select-work.ts';
 
 /**
  * Deploys the plan's stacks, prunes those that have left git unless the prune guard holds them back, and updates the
@@ -103,6 +103,11 @@ export async function applyPlan(
         .filter(({ name }) => !notStarted.has(name))
         .map(async (planned) => {
           const concluded = await finishDeploy(ctx, planned, failures.get(planned.name) ?? null, view.snapshot);
+          // A deploy window may have closed during the update's rehearsal.
+          const wait =
+            concluded?.outcome.kind === 'superseded' &&
+            selectWork(ctx, [planned], held, view.policy).waiting.get(planned.name);
+          if (wait) updateStatus(ctx, planned, view.snapshot, wait);
           if (concluded?.rollbackFault)
             note(`${planned.name}: cannot be rolled back: ${concluded.rollbackFault.message}`);
           return concluded?.next === 'roll-back' ? planned : [];

@@ -18,7 +18,7 @@ import { listInterruptedStacks } from '../../operations/lifecycle/resume-interru
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
-import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
+import { MANUAL_POLICY, type Policy } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { listDeployWindows } from '../../operations/reconcile/stack-facts.ts';
 import { previewHooksWithStops } from '../../operations/rehearse/preview-stops.ts';
@@ -38,6 +38,7 @@ import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
   readonly snapshot: FleetSnapshot;
+  readonly policy: Policy;
   readonly evaluations: readonly StackEvaluation[];
   /** The hold of each held stack. */
   readonly held: ReadonlyMap<string, Hold>;
@@ -153,6 +154,7 @@ export async function createPlan(
   const hooks = new Map([...(await Promise.all(previews)), ...uninstallHooks.hooks]);
   return {
     snapshot,
+    policy,
     evaluations,
     work,
     waiting,
@@ -272,6 +274,9 @@ export async function previewSteps(ctx: OperationContext, view: PlanView): Promi
   return text.trimEnd();
 }
 
-export function baseDeployOptions(ctx: OperationContext, view: PlanView): Pick<DeployOptions, 'ctx' | 'layers'> {
-  return { ctx, layers: view.layers };
+export function baseDeployOptions(
+  ctx: OperationContext,
+  view: PlanView,
+): Pick<DeployOptions, 'ctx' | 'layers' | 'policy'> {
+  return { ctx, layers: view.layers, policy: view.policy };
 }

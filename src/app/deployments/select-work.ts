@@ -15,6 +15,7 @@ import {
 import { decide } from '../../operations/reconcile/decide.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import { needsWork } from '../../operations/reconcile/needs-work.ts';
+import { canDoWithDeployed } from '../../operations/reconcile/outages.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
 import { type EvaluatedStack, getDeployKind, type StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
@@ -45,9 +46,11 @@ export function selectWork(
   // A stack's update also waits if a stack that it depends on is waiting. The loop visits the entries that it adds, so
   // this covers indirect dependencies.
   for (const provider of waiting.keys())
-    for (const { name, diff, dependencies } of due)
-      if (diff.situation !== 'drift' && listRequiredStacks(dependencies).includes(provider))
-        waiting.set(name, { kind: 'waiting', provider });
+    for (const evaluated of due) {
+      const { name, diff, dependencies } = evaluated;
+      if (diff.situation === 'drift' || !listRequiredStacks(dependencies).includes(provider)) continue;
+      if (!canDoWithDeployed(ctx.deps, evaluated, provider)) waiting.set(name, { kind: 'waiting', provider });
+    }
   return { work: due.filter(({ name }) => !waiting.has(name)), waiting };
 }
 

@@ -14,11 +14,11 @@ import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
-import { listRehearsals } from '../../operations/rehearse/stored-results.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findKeptLog, listOutermostRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
+import { listRehearsals } from '../../state/rehearsal-results.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 import {

@@ -6,12 +6,12 @@ import type { Attempt } from '../state/applied.ts';
 import type { FaultFacts } from './outcome.ts';
 
 /** Whether a rehearsal has kept the update from the live stack. */
-export const isGateCode = (code: string): code is 'REHEARSAL_FAILED' | 'REHEARSAL_INCONCLUSIVE' =>
-  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_INCONCLUSIVE';
+export const isGateCode = (code: string): code is Exclude<FaultCode & `REHEARSAL_${string}`, 'REHEARSAL_NO_DATA'> =>
+  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_INCONCLUSIVE' || code === 'REHEARSAL_CANCELLED';
 
-/** A failed rehearsal is not repeated, because it would run on the same archive again. */
+/** A failed rehearsal is not repeated, because it would run on the same archive again. Nor is a cancelled one. */
 export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): number =>
-  code === 'REHEARSAL_FAILED' ? 1 : oneShotAttempts;
+  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_CANCELLED' ? 1 : oneShotAttempts;
 
 /**
  * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it

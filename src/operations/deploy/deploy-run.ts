@@ -7,6 +7,8 @@ import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { VersionChange } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { Policy } from '../reconcile/policy.ts';
+import type { StackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployScheduler } from './scheduler.ts';
@@ -47,6 +49,10 @@ export interface DeployRun {
   readonly stop?: AbortSignal | undefined;
   /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
   readonly superseded?: ReadonlyMap<string, AbortSignal>;
+  /** The policy under which the deploy was started, and is decided again after a rehearsal. By default, the manual one. */
+  readonly policy?: Policy | undefined;
+  /** Collects the facts for that decision, if the caller knows more than the stored holds and the planned windows. */
+  readonly collectFacts?: ((planned: EvaluatedStack) => StackFacts) | undefined;
   /** Returns the controller's newest commit. Only the controller's deploys have it. */
   readonly getNewest?: () => FleetSnapshot | null;
   /**

@@ -27,6 +27,7 @@ import { filterByNode, isInInventory, markInstalling } from '../../state/invento
 import type { OperationContext } from '../context.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
+import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
@@ -36,6 +37,7 @@ import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import { findHandovers } from '../reconcile/handover.ts';
+import { canDoWithDeployed } from '../reconcile/outages.ts';
 import { getGuardedOperation } from '../reconcile/remedies.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
@@ -74,6 +76,8 @@ export interface DeployOptions {
   readonly dryRun?: boolean;
   readonly worker?: DeployRun['worker'];
   readonly superseded?: DeployRun['superseded'];
+  readonly policy?: DeployRun['policy'];
+  readonly collectFacts?: DeployRun['collectFacts'];
   readonly getNewest?: DeployRun['getNewest'];
   readonly interruptedHooks?: DeployRun['interruptedHooks'];
   /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
@@ -132,6 +136,8 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
     worker: options.worker ?? null,
     isNested: options.isNested,
     stop: options.stop,
+    policy: options.policy,
+    collectFacts: options.collectFacts,
     upgradeDatabases: options.upgradeDatabases,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.getNewest ? { getNewest: options.getNewest } : {}),
@@ -330,7 +336,7 @@ function toDeployFault(error: unknown): Fault {
 export async function deployUnblocked(options: DeployOptions): Promise<DeployOutcome> {
   let combined = await deploy(options);
   for (;;) {
-    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options.stacks, combined);
+    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options, combined);
     if (unblocked.length === 0 || options.stop?.aborted || options.signal?.aborted) return combined;
     const names = new Set(unblocked.map((evaluated) => evaluated.name));
     let next: DeployOutcome;
@@ -354,17 +360,23 @@ export async function deployUnblocked(options: DeployOptions): Promise<DeployOut
   }
 }
 
-/** Lists the skipped stacks that do not depend, directly or indirectly, on a failed stack. */
+/**
+ * Lists the skipped stacks that do not depend, directly or indirectly, on a failed stack. The fix of a stack that is
+ * down only needs its dependencies to work.
+ */
 function listUnblocked(
-  stacks: readonly EvaluatedStack[],
+  { stacks, ctx: { deps } }: DeployOptions,
   { failures, notStarted: notBegun }: DeployOutcome,
 ): readonly EvaluatedStack[] {
   const blocked = new Set(failures.keys());
   const waiting = stacks.filter((evaluated) => notBegun.includes(evaluated.name) && !blocked.has(evaluated.name));
+  const isHeldOnly = (dependent: EvaluatedStack, provider: string): boolean =>
+    !isHalfDeployed(deps, provider) && canDoWithDeployed(deps, dependent, provider);
   // A dependency chain is no longer than the list, so this many rounds reach all of it.
   for (const _round of waiting)
     for (const evaluated of waiting)
-      if (listRequiredStacks(evaluated.dependencies).some((name) => blocked.has(name))) blocked.add(evaluated.name);
+      if (listRequiredStacks(evaluated.dependencies).some((name) => blocked.has(name) && !isHeldOnly(evaluated, name)))
+        blocked.add(evaluated.name);
   return waiting.filter((evaluated) => !blocked.has(evaluated.name));
 }
 

@@ -2,10 +2,9 @@
 // the steps that follow. Only another deploy, a prune and a restore wait for the rehearsal.
 
 import { createSupersededFault } from '../../core/async/superseded.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault } from '../../core/fault.ts';
 import { formatSince } from '../../core/status/activity.ts';
 import type { RehearsalTurn } from '../context.ts';
-import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { withoutLease } from '../guards/lend-lease.ts';
 import { cancelForRemedy } from '../guards/make-way.ts';
@@ -14,11 +13,10 @@ import { ACTIVITY_POLL_MS, isCancelledBy, withActivity } from '../guards/with-ac
 import { overtakesJobs, waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { findRemedy } from '../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { storeCancellation } from './cancelled-rehearsal.ts';
+import { assertStillDue } from './decide-again.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { showProgress } from './report-waiting.ts';
-
-export const isStoppedByHand = ({ store }: Dependencies, stack: string): boolean =>
-  store.holds(stack).some(({ kind }) => kind === 'stopped');
 
 /**
  * The turn of a deploy that is a step of another operation, such as an upgrade. No job or backup may start before that
@@ -28,14 +26,15 @@ const UNSHARED_TURN: RehearsalTurn = { leave: (work) => work(), take: async () =
 
 /**
  * Runs `work`, the rehearsal, which may leave the live stack to other operations. When it has succeeded, the deploy has
- * the stack to itself again.
+ * the stack to itself again, and is still due.
  */
 export async function withRehearsalTurn(
-  { ctx, deps, stacks, isNested }: DeployRun,
+  deploy: DeployRun,
   stack: string,
   { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
   work: (signal: AbortSignal, turn: RehearsalTurn) => Promise<void>,
 ): Promise<void> {
+  const { ctx, deps, stacks, isNested } = deploy;
   const planned: EvaluatedStack = stacks.get(stack)!;
   const subject = { stack, ignoresJobs: overtakesJobs(deps, planned) };
   const remedy = findRemedy(deps, planned);
@@ -53,9 +52,9 @@ export async function withRehearsalTurn(
       };
       const take = async (): Promise<void> => {
         for (;;) {
+          assertStillDue(deploy, planned);
           const blocker = findBlocker(deps, 'deploy', subject);
           if (!blocker) break;
-          if (!blocker.activity && !blocker.data['job']) throw createSupersededFault(blocker.reason);
           const message = `the update waits, because ${blocker.reason}`;
           note(message);
           showProgress(deps, stack, message);
@@ -64,7 +63,6 @@ export async function withRehearsalTurn(
           update({ isWaiting: false });
         }
         endRemedyTurn(deps, stack);
-        if (isStoppedByHand(deps, stack)) throw createSupersededFault('the stack was stopped during the rehearsal');
       };
       showProgress(
         deps,
@@ -82,6 +80,6 @@ export async function withRehearsalTurn(
     // Report an operator's cancellation as a failed rehearsal. The controller would repeat a cancelled deploy at once,
     // and with it the rehearsal.
     if (!isCancelledBy(error, 'operator')) throw error;
-    throw new Fault('REHEARSAL_INCONCLUSIVE', `the update was not rehearsed: ${message}`, { data: { stack } });
+    throw storeCancellation(deps, planned, message);
   }
 }

@@ -20,7 +20,6 @@ import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { runPartialHeal } from './conclude-deploy.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
-import { isStoppedByHand } from './rehearsal-turn.ts';
 
 /** How often the services are checked during a step. Most steps end sooner, and so cost no further engine call. */
 const INTERVAL_MS = 2_000;
@@ -119,7 +118,7 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   if (!applied || diff.changes.length === 0 || stack.drift !== 'heal') return null;
   const ctx = run.ctx.forStack(stack);
   const nowMs = ctx.deps.clock.nowMs();
-  if (isSuspended(ctx, stack) || isStoppedByHand(ctx.deps, name)) return null;
+  if (isSuspended(ctx, stack) || ctx.deps.store.holds(name).some(({ kind }) => kind === 'stopped')) return null;
   // A running backup says which services it has stopped, and the plan leaves those alone.
   if (listQuiescedStacks(ctx).includes(name) && listBackupStops(ctx.deps, name).size === 0) return null;
   if (nextHealMs(readHealTimes(ctx.deps, name), nowMs) > nowMs) return null;

@@ -7,10 +7,10 @@ import type { Condition, Reason } from '../../core/status/condition.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { listInventory } from '../../state/inventory.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
+import { listRehearsals } from '../../state/rehearsal-results.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { digestInputs } from '../reconcile/stack-versions.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
-import { listRehearsals } from '../rehearse/stored-results.ts';
 
 const MAX_RUNS = 100;
 const MAX_SEARCHED_COMMITS = 100;

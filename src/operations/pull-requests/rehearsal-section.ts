@@ -9,12 +9,12 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { hasUpdateFailed, type Rehearsal } from '../../core/status/rehearsal.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
+import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findStackSafeguards, hasBackups } from '../hooks/stack-safeguards.ts';
 import { digestInputs } from '../reconcile/stack-versions.ts';
 import { createSubject, type RehearsalSubject } from '../rehearse/plan-update.ts';
-import { listRehearsals } from '../rehearse/stored-results.ts';
 import { type Bump, readBump } from './bump-source.ts';
 import { remember, type Section, type SectionInput, type SectionProvider } from './section.ts';
 

@@ -4,12 +4,12 @@ import type { Dependencies } from '../dependencies.ts';
 
 /** Gives a failed one-shot, pre phase, start-first update or rehearsal its attempts again. */
 export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
-  const attempt = deps.store.attempt(stack);
-  if (!attempt?.oneShotFailures) return;
-  deps.store.putAttempt({ ...attempt, oneShotFailures: 0 });
   const { rehearsals } = deps.state.stack;
   const results = rehearsals.get(stack)?.map((one) => (one.result.outcome === 'passed' ? one : { ...one, key: null }));
   if (results) rehearsals.put(stack, results);
+  const attempt = deps.store.attempt(stack);
+  if (!attempt?.oneShotFailures) return;
+  deps.store.putAttempt({ ...attempt, oneShotFailures: 0 });
   endStall(deps, stack, [
     'OneShotFailed',
     'RollbackFailed',

@@ -7,6 +7,7 @@ import { isCircumstance } from '../../core/status/circumstance.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
+import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -14,11 +15,11 @@ import { listMembers } from '../restore/drill/copies.ts';
 import { backUpForCopy, findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
 import { compareData } from './missing-data.ts';
 import { rehearse } from './rehearse.ts';
-import { computeRehearsalKey, listRehearsals } from './stored-results.ts';
+import { computeRehearsalKey } from './stored-results.ts';
 
 export const createRehearseAction =
   (parent: OperationContext): RehearseUpdate =>
-  async (update, { reusesFailure, turn, ...options }) => {
+  async (update, { reusesFailure, isUrgent, turn, ...options }) => {
     const { name: stack, snapshot } = update;
     const { signal, note } = options;
     const ctx = parent.forStack(stack);
@@ -68,7 +69,7 @@ export const createRehearseAction =
         rehearse(
           ctx,
           { ...subject, hasNewArchive: renewed.has(stack) },
-          { ...options, trigger: 'deploy', turn: 'wait' },
+          { ...options, trigger: 'deploy', turn: isUrgent ? 'first' : 'wait' },
         ),
       );
     let result = await run();

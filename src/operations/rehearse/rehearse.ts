@@ -9,6 +9,7 @@ import {
 } from '../../core/status/rehearsal.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost, runUnfenced } from '../../state/lease-scope.ts';
+import { storeRehearsal } from '../../state/rehearsal-results.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
@@ -17,13 +18,12 @@ import { withStackRun } from '../guards/with-stack-run.ts';
 import { type CopyOptions, removeCopies } from '../restore/drill/copies.ts';
 import { withDrillLease } from '../restore/drill/drill-lease.ts';
 import type { RehearsalSubject } from './plan-update.ts';
-import { storeRehearsal } from './stored-results.ts';
 import { Trial } from './trial.ts';
 
 export interface RehearseOptions extends CopyOptions {
   readonly trigger: string;
-  /** Whether to wait for other drills and rehearsals, or to give way to them. */
-  readonly turn: 'wait' | 'yield';
+  /** Whether to go before other drills and rehearsals, to wait for them, or to give way to them. */
+  readonly turn: 'first' | 'wait' | 'yield';
   /** Replaces the time limit of the settings. */
   readonly timeoutMs?: number | null;
 }

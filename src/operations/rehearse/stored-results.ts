@@ -1,4 +1,4 @@
-// Stores the results of rehearsals, and identifies what a result holds for.
+// Identifies what the stored result of a rehearsal holds for.
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import { findBuildDigest } from '../../core/images/pins.ts';
@@ -6,24 +6,9 @@ import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
-import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
-import type { Dependencies } from '../dependencies.ts';
 import { digestDeployHooks, digestPhase } from '../hooks/hooks-digest.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Member } from '../restore/drill/copies.ts';
-
-/** How many results are kept for each stack. This is enough for the open pull requests that change one stack. */
-const MAX_RESULTS = 50;
-
-/** Newest first. */
-export const listRehearsals = ({ state }: Pick<Dependencies, 'state'>, stack: string): readonly StoredRehearsal[] =>
-  state.stack.rehearsals.get(stack) ?? [];
-
-export function storeRehearsal(deps: Dependencies, stored: StoredRehearsal): void {
-  const { stack, revision } = stored.result;
-  const others = listRehearsals(deps, stack).filter(({ result }) => result.revision !== revision);
-  deps.state.stack.rehearsals.put(stack, [stored, ...others].slice(0, MAX_RESULTS));
-}
 
 /**
  * The images that a deploy would run, as far as they are known. A service that is built and has no pinned image gets no

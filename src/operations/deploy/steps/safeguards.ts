@@ -9,7 +9,10 @@ import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
 import { findDueSafeguards } from '../../hooks/due-phases.ts';
+import { isFixOfOutage } from '../../reconcile/outages.ts';
+import { isAutomaticRetry } from '../../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { assertNotCancelled } from '../cancelled-rehearsal.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
 
@@ -43,6 +46,9 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       const { evaluated, rehearsal, acceptsInconclusive } = await loadDue(run, ctx, payload.stack);
       const { rehearseUpdate } = run.ctx;
       if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
+      // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new try.
+      const reusesFailure = run.getNewest !== undefined;
+      if (reusesFailure) assertNotCancelled(run.deps, evaluated);
       const note = (line: string): void => ctx.note(line);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
@@ -53,9 +59,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
           note,
           turn,
           timeoutMs: rehearsal?.timeoutMs ?? null,
-          // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new
-          // try.
-          reusesFailure: run.getNewest !== undefined,
+          reusesFailure,
+          isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
         });
         const fault = judge(result);
         const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));

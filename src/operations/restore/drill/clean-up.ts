@@ -63,7 +63,9 @@ export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: Ab
   await removeAbandonedProofs(ctx, signal);
   // Taking the drill lease only for an opened backup would lock out a drill that starts at this moment.
   const hasDrills = listActiveDrills(ctx.deps.state, ctx.node.name).some(({ isOpened }) => !isOpened);
-  const cleaning = hasDrills ? withDrillLease(ctx, { signal }, (signal) => cleanUpDrills(ctx, signal)) : null;
+  const cleaning = hasDrills
+    ? withDrillLease(ctx, { signal, turn: 'brief' }, (signal) => cleanUpDrills(ctx, signal))
+    : null;
   return (await cleaning?.catch(ignoreCodes('LOCK_HELD'))) ?? cleanUpDrills(ctx, signal, []);
 }
 

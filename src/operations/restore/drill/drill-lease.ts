@@ -1,10 +1,11 @@
 // Lets the drills and rehearsals of a node take turns. Background work is cancelled when a deploy or an operator needs
-// the turn.
+// the turn, and the fix of a stack that is down interrupts any other work.
 import { Fault } from '../../../core/fault.ts';
 import { formatStackId, getNodeName } from '../../../core/state/stack-id.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import type { ActiveDrillRecord } from '../../../state/records/drill.ts';
 import type { OperationContext } from '../../context.ts';
+import { isCancelledBy } from '../../guards/with-activity.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 
 const POLL_MS = 500;
@@ -29,11 +30,13 @@ export interface TurnOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
   /**
+   * - `first`: waits for the lease, and interrupts any holder that has not asked for `first` too.
    * - `wait`: waits for the lease, and cancels a holder that yields.
    * - `yield`: is cancelled as soon as another waits.
-   * Without `wait`, a lease that is taken throws LOCK_HELD.
+   * - `brief`: is never interrupted.
+   * Without `first` or `wait`, a lease that is taken throws LOCK_HELD. Interrupted work runs again afterwards.
    */
-  readonly turn?: 'wait' | 'yield';
+  readonly turn?: 'first' | 'wait' | 'yield' | 'brief';
 }
 
 export async function withDrillLease<T>(
@@ -43,21 +46,34 @@ export async function withDrillLease<T>(
 ): Promise<T> {
   const { deps, node } = ctx;
   const { drillClaims } = deps.state.archive;
+  const urgentClaim = `${node.name}/@first`;
+  const ownClaim = turn === 'first' ? urgentClaim : node.name;
+  const interruption = new Fault('CANCELLED', 'the fix of a stack that is down needs the node for its rehearsal');
+  const start = (signal: AbortSignal): Promise<T> => {
+    if (turn === 'first' || turn === 'brief') return work(signal);
+    if (turn !== 'yield') return runUntilClaimed(ctx, [urgentClaim], interruption, signal, work);
+    const reason = new Fault('CANCELLED', 'a deploy or an operator needs the node for a rehearsal');
+    return runUntilClaimed(ctx, [node.name, urgentClaim], reason, signal, work);
+  };
+  let waits = turn === 'first' || turn === 'wait';
   for (let tries = 1; ; tries++) {
     let hasStarted = false;
     try {
-      return await withLeases(deps, [toDrillLease(node.name)], { signal, exclusive: true }, (signal) => {
-        hasStarted = true;
-        forgetEndedActivities(ctx);
-        if (tries > 1) drillClaims.delete(node.name);
-        return turn === 'yield' ? runUntilClaimed(ctx, signal, work) : work(signal);
-      });
+      if (!waits || turn === 'first' || !isClaimed(ctx, urgentClaim))
+        return await withLeases(deps, [toDrillLease(node.name)], { signal, exclusive: true }, (signal) => {
+          hasStarted = true;
+          forgetEndedActivities(ctx);
+          if (tries > 1) drillClaims.delete(ownClaim);
+          return start(signal);
+        });
     } catch (error) {
       const isBusy = !hasStarted && error instanceof Fault && error.code === 'LOCK_HELD' && !isLeaseLost(error);
-      if (!isBusy || turn !== 'wait') throw error;
+      if (error !== interruption && !(isBusy && waits)) throw error;
+      if (error === interruption) note?.(`starting over later, because ${interruption.message}`);
+      waits = true;
     }
     if (tries === 1) note?.('waiting for another drill or rehearsal to end');
-    drillClaims.put(node.name, deps.clock.nowMs());
+    drillClaims.put(ownClaim, deps.clock.nowMs());
     await deps.clock.sleep(POLL_MS, signal);
   }
 }
@@ -71,26 +87,33 @@ function forgetEndedActivities({ deps: { state }, node }: OperationContext): voi
     if (kind !== 'backup' && !isPartOfDeploy && getNodeName(stack) === node.name) state.activity.records.delete(id);
 }
 
+function isClaimed({ deps: { state, clock } }: OperationContext, claim: string): boolean {
+  const claimedAtMs = state.archive.drillClaims.get(claim);
+  return claimedAtMs !== null && Math.abs(clock.nowMs() - claimedAtMs) < CLAIM_EXPIRY_MS;
+}
+
+/** Throws `reason` if the work has ended because someone has made one of the `claims`. */
 async function runUntilClaimed<T>(
-  { deps: { state, clock }, node }: OperationContext,
+  ctx: OperationContext,
+  claims: readonly string[],
+  reason: Fault,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const isClaimed = (): boolean => {
-    const claimedAtMs = state.archive.drillClaims.get(node.name);
-    return claimedAtMs !== null && Math.abs(clock.nowMs() - claimedAtMs) < CLAIM_EXPIRY_MS;
-  };
-  const reason = new Fault('CANCELLED', 'a deploy or an operator needs the node for a rehearsal');
-  if (isClaimed()) throw reason;
+  const isWanted = (): boolean => claims.some((claim) => isClaimed(ctx, claim));
+  if (isWanted()) throw reason;
   const ended = new AbortController();
   const watch = async (): Promise<void> => {
-    while (!isClaimed()) await clock.sleep(POLL_MS, ended.signal, true);
+    while (!isWanted()) await ctx.deps.clock.sleep(POLL_MS, ended.signal, true);
     ended.abort(reason);
   };
   // If the state cannot be read, the work goes on, and fails by itself at its next write.
   const watching = watch().catch(() => {});
   try {
     return await work(AbortSignal.any([signal, ended.signal]));
+  } catch (error) {
+    const hasOtherCause = signal.aborted || isLeaseLost(error) || isCancelledBy(error, 'operator');
+    throw ended.signal.aborted && !hasOtherCause ? reason : error;
   } finally {
     ended.abort(reason);
     await watching;
