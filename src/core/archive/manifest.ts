@@ -21,9 +21,9 @@ const GROUP_FORMAT = 'windlass-group';
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
- * adds `caveats`.
+ * adds `caveats`, and 10 adds `unfinishedDeploy`.
  */
-export const MANIFEST_VERSION = 9;
+export const MANIFEST_VERSION = 10;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -268,7 +268,7 @@ const optionalFields = {
   failedOneShots: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
   /**
    * The deploy that had begun to change the stack and had not succeeded, so that the data may be newer than the archived
-   * version. `oneShots` are the services that had run to completion in the archived version. It needs version 9.
+   * version. `oneShots` are the services that had run to completion in the archived version.
    */
   unfinishedDeploy: Type.Optional(
     Type.Object({ revision: Line, oneShots: Type.Array(Service, { maxItems: 10_000 }) }, strict),
@@ -426,8 +426,9 @@ const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecor
 export function chooseManifestVersion(
   payloads: readonly PayloadRecord[],
   hasReplay: boolean,
-  hasCaveats = false,
+  { hasCaveats = false, hasUnfinishedDeploy = false } = {},
 ): number {
+  if (hasUnfinishedDeploy) return 10;
   if (hasCaveats) return 9;
   if (payloads.some(needsVersion8)) return 8;
   return hasReplay || payloads.some(({ ownerBase }) => ownerBase) ? 7 : 6;
@@ -575,6 +576,8 @@ function findArchiveError(manifest: Manifest): string | null {
   if (manifest.version < 5 && listPacks(manifest).length > 0)
     return 'has packed files, which its version does not support';
   if (manifest.version < 9 && manifest.caveats) return 'has caveats, which its version does not support';
+  if (manifest.version < 10 && manifest.unfinishedDeploy)
+    return 'names an unfinished deploy, which its version does not support';
   const names = new Set<string>();
   for (const payload of manifest.payloads) {
     const { kind, name, format, blob, plainDigest, plainBytes, restic } = payload;

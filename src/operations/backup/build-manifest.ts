@@ -95,7 +95,10 @@ export async function prepareManifest(
   const madeAtMs = clock.nowMs();
   return (records, project) => ({
     format: 'windlass-archive',
-    version: chooseManifestVersion(records, hasReplay, caveats.length > 0),
+    version: chooseManifestVersion(records, hasReplay, {
+      hasCaveats: caveats.length > 0,
+      hasUnfinishedDeploy: Boolean(unfinishedDeploy),
+    }),
     madeAtMs,
     stack: stack.name,
     payloads: [...records],
@@ -120,7 +123,7 @@ export async function prepareManifest(
     }),
     volumes: listVolumes(records),
     ...(applied?.failedOneShots && { failedOneShots: [...applied.failedOneShots] }),
-    ...(unfinishedDeploy && { unfinishedDeploy, version: 9 }),
+    ...(unfinishedDeploy && { unfinishedDeploy }),
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),

@@ -143,12 +143,18 @@ describe('a folder that restic has walked', () => {
 
   it('needs version 9 for caveats', () => {
     const caveats = [{ service: 'mq', kind: 'hostname' as const, message: 'starts empty', cure: 'set the name' }];
-    const version = chooseManifestVersion([payload], false, true);
+    const version = chooseManifestVersion([payload], false, { hasCaveats: true });
     expect(readManifest(encodeManifest({ ...sampleManifest(), version, caveats }).bytes).manifest).toMatchObject({
       version: 9,
       caveats,
     });
     expect(() => encodeManifest({ ...sampleManifest(), version: 8, caveats })).toThrow('caveats');
+  });
+
+  it('needs version 10 for an unfinished deploy', () => {
+    const unfinishedDeploy = { revision: 'a'.repeat(40), oneShots: ['migrate'] };
+    expect(chooseManifestVersion([payload], false, { hasCaveats: true, hasUnfinishedDeploy: true })).toBe(10);
+    expect(() => encodeManifest({ ...sampleManifest(), version: 9, unfinishedDeploy })).toThrow('unfinished deploy');
   });
 
   it('needs version 8, which no other archive gets', () => {

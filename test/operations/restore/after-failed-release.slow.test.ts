@@ -54,7 +54,7 @@ it('records the unfinished deploy', async () => {
   const { world, archive, revision } = await backUp({ hasFailed: true });
   const manifest = await readManifest(world, archive);
   expect(manifest.unfinishedDeploy).toEqual({ revision, oneShots: ['migrate'] });
-  expect(manifest.version).toBe(9);
+  expect(manifest.version).toBe(10);
 });
 
 describe.each(['marked', 'unmarked'])('the %s archive', (kind) => {
