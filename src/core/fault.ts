@@ -353,10 +353,6 @@ export const FAULTS = {
     retry: 'retry',
     help: 'the rehearsal did not touch the live stack; fix the cause, or set `safeUpdates: when-possible` in its stack.yaml, which backs up and goes on',
   },
-  REHEARSAL_CANCELLED: {
-    retry: 'retry',
-    help: 'the rehearsal did not touch the live stack; push a commit or run `windlass reconcile STACK` to try again',
-  },
   REHEARSAL_NO_DATA: {
     retry: 'manual',
     help: 'check what `windlass backups coverage` lists for the stack, and take a new backup',

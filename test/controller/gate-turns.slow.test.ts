@@ -82,6 +82,7 @@ it.each(['a commit', 'a reconcile'])('keeps a cancelled rehearsal cancelled unti
   await expectHeal(fleet);
   expect(await fleet.within(2 * MINUTE_MS, () => countRehearsals(fleet, commit) > 1)).toBe(false);
   expect(fleet.status.reason).toBe('RehearsalInconclusive');
+  expect(fleet.status.message).toContain('push a commit or run `windlass reconcile');
   if (end === 'a commit') fleet.sim.source.push({ 'README.md': 'more' });
   else fleet.start(fleet.commands.deployments.reconcile({ stacks: [stack], timeoutMs: MINUTE_MS }, fleet.call));
   await fleet.until(() => fleet.runs(3));

@@ -242,12 +242,12 @@ describe('plan and apply', () => {
     await shop.rollBack(...(isHeld ? ['--hold'] : []));
     const waiting = isHeld ? shop.declare(3) : second;
     shop.push({ 'README.md': 'another commit' });
-    for (const line of ['plan --detailed-exitcode', 'plan -o markdown', 'apply --yes']) {
+    for (const line of ['plan --detailed-exitcode', 'plan -o markdown', 'diff shop', 'apply --yes']) {
       const { code, out } = await shop.run(...line.split(' '));
       expect(code).toBe(0);
       expect(out).toContain(first.slice(0, 7));
       expect(out).toContain(waiting.slice(0, 7));
-      expect(out).not.toContain('1 in sync');
+      expect(out).not.toMatch(/(1|shop:) in sync/);
     }
     const rollback = { to: first, waiting: { id: waiting }, isHeld, hasFix: isHeld };
     expect(JSON.parse((await shop.run('plan', '-o', 'json')).out).stacks).toMatchObject([{ rollback }]);

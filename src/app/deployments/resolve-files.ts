@@ -23,7 +23,7 @@ export async function resolveFiles(
   { stack, side, paths }: ResolveFilesInput,
   { stop }: Call,
 ): Promise<ResolveFilesResult> {
-  const files = await resolveConflicts(ctx.forStack(stack).deps, await evaluateStack(ctx, stack), {
+  const files = await resolveConflicts(ctx.forStack(stack).deps, (await evaluateStack(ctx, stack)).evaluation, {
     side,
     paths,
     signal: stop,

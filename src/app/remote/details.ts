@@ -6,7 +6,7 @@ import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { ArchiveDescription } from '../backups/list.ts';
-import type { PlanOutline, StackOutline, Waiting } from '../deployments/plan-outline.ts';
+import type { PlannedRollback, PlanOutline, StackOutline, Waiting } from '../deployments/plan-outline.ts';
 import { decodeFault, encodeFault, type FaultJson } from './fault-json.ts';
 
 export interface SharedPlanDetails {
@@ -18,6 +18,7 @@ export interface SharedPlanDetails {
 export interface SharedDiffDetails {
   readonly evaluation: StackOutline;
   readonly files: MountedFilesDiff | null;
+  readonly rollback?: PlannedRollback | undefined;
 }
 
 type Entries<Value> = readonly { readonly name: string; readonly value: Value }[];
@@ -53,6 +54,7 @@ export interface PlanDetailsJson
 export interface DiffDetailsJson {
   readonly evaluation: StackOutline<FaultJson>;
   readonly files: MountedFilesDiff | null;
+  readonly rollback?: PlannedRollback | undefined;
 }
 
 export type ArchiveDetailsJson = Pick<ParsedArchive, 'kind' | 'derived'> | Pick<ParsedGroup, 'kind'>;
@@ -141,14 +143,16 @@ export function decodePlanDetails({ steps, hasWork, ...json }: PlanDetailsJson):
   return { view, steps, hasWork };
 }
 
-export const encodeDiffDetails = ({ evaluation, files }: SharedDiffDetails): DiffDetailsJson => ({
+export const encodeDiffDetails = ({ evaluation, files, rollback }: SharedDiffDetails): DiffDetailsJson => ({
   evaluation: encodeStack(evaluation),
   files,
+  rollback,
 });
 
-export const decodeDiffDetails = ({ evaluation, files }: DiffDetailsJson): SharedDiffDetails => ({
+export const decodeDiffDetails = ({ evaluation, files, rollback }: DiffDetailsJson): SharedDiffDetails => ({
   evaluation: decodeStack(evaluation),
   files,
+  rollback,
 });
 
 /** Converts an archive's details to JSON. The manifest is left out, because the reply's result already has it. */

@@ -104,6 +104,8 @@ export interface Attempt {
   readonly failedOneShots?: readonly string[];
   /** Set if `lastFault` is a failure of the kind that `oneShotFailures` counts, which is retried only a few times. */
   readonly isLimited?: boolean;
+  /** Set if `lastFault` is that of a rehearsal that an operator has cancelled, which is not retried at all. */
+  readonly isCancelled?: boolean;
   /** By Swarm service, its state just before this deploy updated it. Each entry is stored before the update is sent. */
   readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;
   /** By service, how often an update that Swarm paused has been continued. */

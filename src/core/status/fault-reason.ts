@@ -109,7 +109,6 @@ export const FAULT_REASONS = {
   UPGRADE_FAILED: 'UpgradeFailed',
   REHEARSAL_FAILED: 'RehearsalFailed',
   REHEARSAL_INCONCLUSIVE: 'RehearsalInconclusive',
-  REHEARSAL_CANCELLED: 'RehearsalInconclusive',
   REHEARSAL_NO_DATA: 'RehearsalInconclusive',
   DUMP_FAILED: 'Failed',
   REPLAY_FAILED: 'Failed',

@@ -6,12 +6,16 @@ import type { Attempt } from '../state/applied.ts';
 import type { FaultFacts } from './outcome.ts';
 
 /** Whether a rehearsal has kept the update from the live stack. */
-export const isGateCode = (code: string): code is Exclude<FaultCode & `REHEARSAL_${string}`, 'REHEARSAL_NO_DATA'> =>
-  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_INCONCLUSIVE' || code === 'REHEARSAL_CANCELLED';
+export const isGateCode = (code: string): code is 'REHEARSAL_FAILED' | 'REHEARSAL_INCONCLUSIVE' =>
+  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_INCONCLUSIVE';
+
+/** Whether an operator has cancelled the deploy's rehearsal. */
+export const isCancelledRehearsal = ({ code, data }: FaultFacts): boolean =>
+  code === 'REHEARSAL_INCONCLUSIVE' && data?.['isCancelled'] === true;
 
 /** A failed rehearsal is not repeated, because it would run on the same archive again. Nor is a cancelled one. */
-export const getAttemptLimit = ({ code }: FaultFacts, oneShotAttempts: number): number =>
-  code === 'REHEARSAL_FAILED' || code === 'REHEARSAL_CANCELLED' ? 1 : oneShotAttempts;
+export const getAttemptLimit = (fault: FaultFacts, oneShotAttempts: number): number =>
+  fault.code === 'REHEARSAL_FAILED' || isCancelledRehearsal(fault) ? 1 : oneShotAttempts;
 
 /**
  * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it
@@ -28,7 +32,8 @@ export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
 export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
   if (!attempt?.lastFault) return null;
   const { code, message } = attempt.lastFault;
-  if (attempt.isLimited) return { code: code as FaultCode, message };
+  if (attempt.isLimited)
+    return { code: code as FaultCode, message, ...(attempt.isCancelled && { data: { isCancelled: true } }) };
   // Attempts that earlier versions of Windlass stored lack `isLimited`, so the error code decides.
   const isCounted = isGateCode(code) || code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged);
   return isCounted ? { code, message } : null;

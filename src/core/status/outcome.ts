@@ -1,6 +1,6 @@
 // The outcomes of a reconcile, and the other facts from which a stack's status is computed.
 
-import type { FaultCode } from '../fault.ts';
+import type { FaultCode, FaultData } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import type { Activity } from './activity.ts';
 import type { Condition, Reason } from './condition.ts';
@@ -66,6 +66,7 @@ export interface HoldOutcome<Kind> {
 export interface FaultFacts {
   readonly code: FaultCode;
   readonly message: string;
+  readonly data?: FaultData;
 }
 
 export type RevisionVerification =

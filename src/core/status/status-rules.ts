@@ -8,7 +8,7 @@ import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { shortenRevision } from './format-condition.ts';
-import { isGateCode } from './limited-attempts.ts';
+import { isCancelledRehearsal, isGateCode } from './limited-attempts.ts';
 import type { FaultFacts, HoldOutcome, Outcome, Requeue, StatusFacts } from './outcome.ts';
 
 interface StatusRule {
@@ -178,6 +178,16 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'an error that needs the operator stalls the stack, and is checked again at the next resync',
     when: ({ fault }) => FAULTS[fault.code].retry === 'manual',
     result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
+  }),
+  ruleFor(['failed'], {
+    description: 'a cancelled rehearsal stalls the stack until a commit or a manual reconcile',
+    when: ({ fault }) => isCancelledRehearsal(fault),
+    result: ({ fault }) =>
+      stall(
+        getReason(fault),
+        `${fault.message}; push a commit or run \`windlass reconcile STACK\` to try again`,
+        'interval',
+      ),
   }),
   ruleFor(['failed'], {
     description: 'a rehearsal that has not passed stalls the stack, which keeps running its deployed version',

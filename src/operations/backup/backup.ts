@@ -152,7 +152,8 @@ async function runBackup(
     const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
     if (!isOvertaken) state.stack.lastBackups.put(stack, last);
     // Let a deploy whose rehearsal was inconclusive try again, because an archive may be all that the rehearsal lacked.
-    if (ctx.deps.store.attempt(stack)?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE')
+    const attempt = ctx.deps.store.attempt(stack);
+    if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)
       resetOneShotAttempts(ctx.deps, stack);
   }
   state.archive.backupDurationMs.put(result.archive, clock.nowMs() - startedAtMs);

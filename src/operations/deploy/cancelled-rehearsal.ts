@@ -8,7 +8,9 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 const toCancellationKey = ({ snapshot }: EvaluatedStack): string => `cancelled ${snapshot.revision.commit}`;
 
 const toCancelledFault = ({ stack, message }: Rehearsal): Fault =>
-  new Fault('REHEARSAL_CANCELLED', `the update was not rehearsed: ${message}`, { data: { stack } });
+  new Fault('REHEARSAL_INCONCLUSIVE', `the update was not rehearsed: ${message}`, {
+    data: { stack, isCancelled: true },
+  });
 
 /**
  * Records that an operator has cancelled the rehearsal of a deploy, and returns the deploy's error. The deploy's own
@@ -19,7 +21,7 @@ export function storeCancellation(deps: Dependencies, update: EvaluatedStack, me
     stack: update.name,
     revision: update.snapshot.revision.commit,
     outcome: 'inconclusive',
-    code: 'REHEARSAL_CANCELLED',
+    code: 'REHEARSAL_INCONCLUSIVE',
     message,
     step: null,
     log: [],

@@ -16,7 +16,7 @@ import {
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
-import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
+import { hasLimitedAttempts, isCancelledRehearsal } from '../../core/status/limited-attempts.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
@@ -297,7 +297,11 @@ function describeCancellation(attempt: Attempt | null): string {
 
 function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
   const counted = hasLimitedAttempts(fault)
-    ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1, isLimited: true }
+    ? {
+        oneShotFailures: (attempt.oneShotFailures ?? 0) + 1,
+        isLimited: true,
+        ...(isCancelledRehearsal(fault) && { isCancelled: true }),
+      }
     : {};
   return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
 }

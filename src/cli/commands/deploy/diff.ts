@@ -6,7 +6,7 @@ import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatMountedFiles } from '../../views/file-diff.ts';
-import { paintDiff } from '../../views/plan.ts';
+import { describePlannedRollback, paintDiff } from '../../views/plan.ts';
 
 export const command: Command = {
   path: ['diff'],
@@ -19,7 +19,7 @@ export const command: Command = {
   remote: true,
   async run({ io, json, args: [stack = ''], openServices }) {
     const { result, details } = await (await openServices('state')).deployments.diff({ stack, withFiles: !json });
-    const { evaluation, files } = details;
+    const { evaluation, files, rollback } = details;
     if (json && result) io.json(result);
     if (evaluation.kind === 'invalid') {
       for (const diagnostic of sortDiagnosticsByPosition(evaluation.diagnostics))
@@ -27,7 +27,9 @@ export const command: Command = {
       return EXIT.usage;
     }
     const diff = evaluation.kind === 'refused' ? evaluation.evaluated?.diff : evaluation.diff;
-    if (diff && !json) io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
+    if (rollback && !json) io.print(`${stack}: ${describePlannedRollback(stack, rollback).join('\n    ')}`);
+    const isDescribed = rollback && diff?.changes.length === 0 && diff.warnings.length === 0;
+    if (diff && !json && !isDescribed) io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
     if (files) for (const line of formatMountedFiles(io, files)) io.print(line);
     if (evaluation.kind === 'refused') {
       io.log(formatFault(io.stderrPainter, evaluation.fault, { stack }));
