@@ -23,6 +23,7 @@ import type { Variant } from './variant.ts';
 
 /** These keys give no access to the host, but they expose a container or take a name that the live stack has. */
 const EXPOSING_KEYS = ['ports', 'container_name', 'labels', 'label_file', 'logging', 'external_links', 'mac_address'];
+const FIXED_ADDRESS = 'has the fixed address';
 const HOOK_KEYS = ['pre_start', 'post_start', 'pre_stop'];
 const MEMORY_KEYS = ['mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
 /**
@@ -59,6 +60,10 @@ export interface StandIns {
   /** Maps the path of a mounted host file to that of the copy which the sandboxed stack mounts instead. */
   readonly files: Readonly<Record<string, string>>;
 }
+
+/** Whether an entry of `omitted` is only about an address. The service is still reached by its name. */
+export const isFixedAddress = (omitted: string): boolean =>
+  omitted.replace(/^service \S+ /, '').startsWith(FIXED_ADDRESS);
 
 export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal' | 'imitation' | 'generation' | 'only'> {
   readonly standIns?: StandIns;
@@ -229,7 +234,7 @@ class ProjectSandbox {
    */
   #attach(service: string, { aliases, ipv4_address: address }: Fields): Fields | null {
     const { imitation, isSwarm } = this.#input;
-    if (address) this.#omit(`service ${service} has the fixed address ${address}`, [service]);
+    if (address) this.#omit(`service ${service} ${FIXED_ADDRESS} ${address}`, [service]);
     const project = imitation && getProjectName(imitation.original);
     const names = [
       ...asList(aliases),

@@ -126,6 +126,8 @@ export interface RunRecord {
   readonly rehearsal?: Rehearsal;
   /** Set if `stack` is the temporary copy of a drill or rehearsal. The history of the fleet omits such a run. */
   readonly isCopy?: true;
+  /** Set if a deploy has ended before it ran a hook or changed a container, as when its rehearsal has failed. */
+  readonly hasChangedNothing?: true;
   /** The hook phases that ran, in order. Absent if none ran. */
   readonly hooks?: readonly HookRecord[];
 }

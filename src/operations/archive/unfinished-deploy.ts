@@ -12,11 +12,12 @@ type Store = Pick<Dependencies, 'store'>;
 
 const MAX_SEARCHED_RUNS = 1_000;
 
-/** Lists the runs that set out to change the stack's version, newest first. */
+/** Lists the runs that have changed the stack's version or begun to, newest first. */
 const listDeploys = ({ store }: Store, stack: string): readonly RunRecord[] =>
   store
     .runs({ stack, limit: MAX_SEARCHED_RUNS })
-    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore');
+    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore')
+    .filter(({ hasChangedNothing }) => !hasChangedNothing);
 
 /** Describes the deploy that may have changed the stack's data and has not succeeded, for the manifest of a backup. */
 export function findUnfinishedDeploy(deps: Store, stack: string): Manifest['unfinishedDeploy'] {
@@ -52,6 +53,10 @@ export function findUnfinishedRevision(deps: Store, manifest: Manifest): string 
   );
   return last && last.outcome !== 'succeeded' ? last.revision : null;
 }
+
+/** Whether a failed release may have migrated the archived data, which explains why the archived version fails on it. */
+export const followsFailedRelease = (deps: Store, manifest: Manifest): boolean =>
+  (manifest.failedOneShots ?? []).length > 0 || findUnfinishedRevision(deps, manifest) !== null;
 
 /** Whether the history shows that no other deploy was tried between the archived version's first one and the archive. */
 function hasOnlySeenArchivedVersion(deps: Store, manifest: Manifest): boolean {

@@ -47,6 +47,7 @@ import type { DeployRun } from './deploy-run.ts';
 import { withRollbackHint } from './failed-one-shots.ts';
 import { getFaultLog, readFailureLog, readProblemLog, withLog } from './failure-log.ts';
 import { revertProjectFiles } from './revert-files.ts';
+import { hasChangedNothing } from './rollback-target.ts';
 import { DeployScheduler } from './scheduler.ts';
 import { buildAppliedRecord } from './steps/record.ts';
 import { deploySteps } from './steps/registry.ts';
@@ -198,6 +199,7 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
       const log = getFaultLog(fault);
       if (log) runs.get(stack)?.update({ log });
       const attempt = store.attempt(stack);
+      if (hasChangedNothing(attempt, fault.code)) runs.get(stack)?.update({ hasChangedNothing: true });
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.
       try {

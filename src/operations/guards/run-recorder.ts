@@ -45,7 +45,12 @@ export class RunRecorder {
 
   /** The change is stored with the next hook or with the result. */
   update(
-    change: Partial<Pick<RunRecord, 'digest' | 'changes' | 'hooks' | 'healthCheck' | 'output' | 'log' | 'rehearsal'>>,
+    change: Partial<
+      Pick<
+        RunRecord,
+        'digest' | 'changes' | 'hooks' | 'healthCheck' | 'output' | 'log' | 'rehearsal' | 'hasChangedNothing'
+      >
+    >,
   ): void {
     this.#record = { ...this.record, ...change };
   }

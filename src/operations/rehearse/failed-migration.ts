@@ -3,6 +3,7 @@ import type { Fault } from '../../core/fault.ts';
 import { flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { withDependencies } from '../../core/render/only-services.ts';
+import { isFixedAddress } from '../../core/render/sandbox.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listJobEscapes } from './gaps.ts';
 
@@ -13,7 +14,7 @@ const NO_WAY_OUT =
 export interface FailedMigration {
   /** Describes what the isolation has taken from the migration, and from the services that it depends on. */
   readonly lacks: readonly string[];
-  /** Describes what the isolation has taken from other services only. */
+  /** Describes what the isolation has taken from other services, or what cannot explain the failure. */
   readonly unrelated: readonly string[];
   /** Whether the migration's output says that it could not reach another host. */
   readonly missesNetwork: boolean;
@@ -45,15 +46,16 @@ export async function findFailedMigration(update: FailedUpdate, fault: Fault): P
   const needed = withDependencies(await update.planned.resolved.project(), service ? [service] : []);
   const { desired } = update.copy.resolved;
   const omitted = desired.sandbox?.omittedByService ?? {};
+  const missesNetwork = NO_WAY_OUT.test(String(fault.data['log'] ?? ''));
   const lacks = [
     ...needed.flatMap((name) => (update.leftOut.includes(name) ? describeLeftOut(name) : (omitted[name] ?? []))),
     ...(action ? listJobEscapes(desired, action) : []),
-  ];
+  ].filter((access) => missesNetwork || !isFixedAddress(access));
   const ofServices = Object.values(omitted).flat();
   return {
     lacks,
     unrelated: ofServices.filter((access) => !lacks.includes(access)),
-    missesNetwork: NO_WAY_OUT.test(String(fault.data['log'] ?? '')),
+    missesNetwork,
   };
 }
 

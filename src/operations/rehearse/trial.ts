@@ -15,6 +15,7 @@ import type { Vault } from '../../ports/vault.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
 import { ArchiveSource } from '../archive/archive-source.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
+import { followsFailedRelease } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
@@ -384,8 +385,11 @@ export class Trial {
   #findExcuse(fault: Fault): string | null {
     const migration = this.#failedMigration;
     if (!STEPS_WITHOUT_DATA.includes(this.#step)) {
-      // The version before may have failed for a reason of its own, such as data that a failed release has migrated.
-      const mayShareCause = !migration || migration.lacks.length > 0 || migration.missesNetwork;
+      // The version before fails on data that a failed release has migrated, so there its failure says nothing of the isolation.
+      const isExplained = this.#members.some(
+        ({ stack, manifest }) => stack === this.#subject.stack && followsFailedRelease(this.#ctx.deps, manifest),
+      );
+      const mayShareCause = !migration || migration.missesNetwork || (migration.lacks.length > 0 && !isExplained);
       if (this.#earlierFault && mayShareCause && !STEPS_AFTER_START.includes(this.#step))
         return `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`;
       if (migration && mayShareCause && this.#skippedOneShots.includes(String(fault.data['service'])))

@@ -366,6 +366,17 @@ describe('a migration that fails where the old version does not come up', () => 
     ['a job', asJob],
     ['a one-shot beside a service that needs the host', (script) => asOneShot(script, {}, { vpn: VPN })],
     [
+      'a one-shot whose database has a fixed address',
+      (script) => ({
+        ...asOneShot(
+          script,
+          { depends_on: ['db'] },
+          { db: { image, networks: { default: { ipv4_address: '10.9.0.9' } } } },
+        ),
+        top: { networks: { default: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } } },
+      }),
+    ],
+    [
       'a one-shot beside a new such service',
       (script) => asOneShot(script, {}, /exit/.test(script) ? { vpn: VPN } : {}),
     ],
@@ -383,6 +394,15 @@ describe('a migration that fails where the old version does not come up', () => 
   ])('is inconclusive if it %s', async (_why, script, declareWith) => {
     const { rehearsal } = await update(declareWith, script);
     expect(rehearsal).toMatchObject({ outcome: 'inconclusive', code: 'ONE_SHOT_FAILED' });
+  });
+
+  it('holds the update whatever the migration has lost, if a failed release explains the old version', async () => {
+    const t = await deployShop({ settings, ...asOneShot('echo fine', VPN) });
+    await t.backUp();
+    expect(await t.apply({ settings: {}, ...asOneShot('exit 2', VPN) })).toMatchObject({ code: 'ONE_SHOT_FAILED' });
+    await t.backUp();
+    t.breakService('shop-drill/app');
+    expect(await t.apply(asOneShot('echo duplicate key; exit 1', VPN))).toMatchObject({ code: 'REHEARSAL_FAILED' });
   });
 });
 

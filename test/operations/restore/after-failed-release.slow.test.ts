@@ -100,6 +100,19 @@ it('does not get past a one-shot if no other version has touched the data', asyn
   expect((await faultOf(run(world, await planned(world, { archive, target: 'copy' })))).code).toBe('ONE_SHOT_FAILED');
 });
 
+it('does not take a deploy that has changed nothing for a failed release', async () => {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  await release(world, 1);
+  await release(world, 1, 404);
+  expect(world.sim.deps.store.attempt('shop')?.lastFault?.code).toMatch(/^IMAGE_/);
+  await release(world, 1);
+  world.data.set('shop_data', 'orders');
+  fail(world, 'busybox:1');
+  await world.sim.run(backup(world.ctx, 'shop', { signal: never }));
+  expect((await faultOf(runDrill(world))).code).toBe('ONE_SHOT_FAILED');
+});
+
 it('rolls a failed restore back past the one-shot too', async () => {
   const { world, archive } = await backUp({ hasFailed: true });
   const plan = await planned(world, { archive });
