@@ -74,3 +74,37 @@ it('holds an update whose hook fails on the data, and passes its fix', async () 
   expect((await readRehearsal()).outcome).toBe('passed');
   expect(readOrders().at(-1)).toBe('3');
 });
+
+it('gets past a hook that refuses the data of a failed release, in a drill, a rollback and every later start', async () => {
+  const stack = `${SHOP}-old`;
+  fleet.owns(stack, `${stack}-drill`);
+  const release = (version: number, command: string) => {
+    fleet.push({
+      [`stacks/${stack}/compose.yaml`]: `services:
+  app:
+    image: ${IMAGE}
+    command: ${command}
+    stop_grace_period: 0s
+    volumes: ["data:/data"]
+    pre_start: [{ command: [sh, -c, "test ! -e /data/schema-${version + 1} && touch /data/schema-${version}"] }]
+volumes: { data: {} }
+`,
+      [`stacks/${stack}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nsafeUpdates: false\n',
+    });
+    return fleet.windlass('apply', stack, '--yes');
+  };
+  const expectSuccess = async (...args: string[]) => {
+    const { code, out, err } = await fleet.windlass(...args);
+    expect(code, out + err).toBe(0);
+    return out + err;
+  };
+  expect((await release(1, 'sleep 3600')).code).toBe(0);
+  expect((await release(2, 'ls /missing')).code).toBe(1);
+  await expectSuccess('backup', stack);
+  expect(await expectSuccess('backups', 'drill', stack)).toContain('one-shot app.pre_start failed');
+  await expectSuccess('rollback', stack, '--yes');
+  await expectSuccess('stack', 'restart', stack);
+  docker('rm', '-f', `${stack}-app-1`);
+  await expectSuccess('apply', stack, '--yes');
+  expect(docker('exec', `${stack}-app-1`, 'ls', '/data')).toBe('schema-1\nschema-2');
+});

@@ -1,6 +1,7 @@
 // Edits a resolved Compose project before it is handed back to Compose. The result is no longer formatted as Compose
 // prints it, so Windlass must never hash it.
 
+import { toPreStartName } from '../diff/compose-hooks.ts';
 import type { Model } from '../state/desired.ts';
 import { type ComposeProject, parseEscapedProject } from './project.ts';
 
@@ -21,7 +22,11 @@ export const withReplicas = (model: Model, name: string, count: number): Model =
     if (!service.deploy || service.scale !== undefined) service.scale = count;
   });
 
-export const withoutPreStartHooks = (model: Model): Model =>
-  editModel(model, ({ services }) => {
-    for (const service of Object.values(services)) delete service.pre_start;
+/** Removes the `pre_start` hooks of all services, or only those that `names` lists as `toPreStartName` calls them. */
+export function withoutPreStartHooks(model: Model, names?: readonly string[]): Model {
+  if (names?.length === 0) return model;
+  return editModel(model, ({ services }) => {
+    for (const [name, service] of Object.entries(services))
+      if (names?.includes(toPreStartName(name)) ?? true) delete service.pre_start;
   });
+}

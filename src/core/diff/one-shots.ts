@@ -5,6 +5,7 @@ import { isSameDefinition } from '../render/desired-digest.ts';
 import { type Applied, type Attempt, hasSameTarget, type Role } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { toPreStartName } from './compose-hooks.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { findImageChange } from './images.ts';
 
@@ -40,14 +41,16 @@ export function listFailedOneShots(
 ): readonly string[] {
   const updates = images?.updates ?? {};
   const recent = (hasSameTarget(attempt, desired.digest, updates) && attempt?.failedOneShots) || [];
-  const isStillExcused = (service: DesiredService): boolean =>
-    applied?.failedOneShots?.includes(service.name) === true &&
+  const isStillExcused = (service: DesiredService, name: string): boolean =>
+    applied?.failedOneShots?.includes(name) === true &&
     isUnchanged(applied.desired, service) &&
     !updates[service.name] &&
     !isReverting;
-  return desired.services
-    .filter((service) => recent.includes(service.name) || isStillExcused(service))
-    .map(({ name }) => name);
+  return desired.services.flatMap((service) =>
+    [service.name, toPreStartName(service.name)].filter(
+      (name) => recent.includes(name) || isStillExcused(service, name),
+    ),
+  );
 }
 
 const isExcused = (

@@ -2,6 +2,7 @@
 // then failed. The one-shots of the archived version often refuse such data, so a restore must get past them.
 
 import type { Manifest } from '../../core/archive/manifest.ts';
+import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
 import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { RunRecord } from '../../core/status/event.ts';
@@ -74,9 +75,10 @@ export function listExcusableOneShots(deps: Dependencies, manifest: Manifest, de
   if (hasOnlySeenArchivedVersion(deps, manifest)) return failedOneShots;
   const deployed = revision ? findDeployedVersion(deps, stack, { revision: revision.commit, digest: '' }) : undefined;
   const completed = unfinishedDeploy?.oneShots ?? deployed?.completed ?? [];
-  return desired.services
-    .filter(({ name, oneShot }) => failedOneShots.includes(name) || (oneShot ?? completed.includes(name)))
-    .map(({ name }) => name);
+  const oneShots = desired.services.filter(
+    ({ name, oneShot }) => failedOneShots.includes(name) || (oneShot ?? completed.includes(name)),
+  );
+  return [...oneShots.map(({ name }) => name), ...listPreStartNames(desired)];
 }
 
 /** Tells the signers of a request that the archived data may not fit the archived version. */

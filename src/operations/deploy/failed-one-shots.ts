@@ -2,6 +2,7 @@
 // assets. But an old migration tool usually refuses a newer schema, and that must not keep the old version down. The
 // same holds for the restore of an archive that was made after a failed release.
 
+import { findFailedOneShotName, listPreStartNames } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import type { HealthProblem } from '../../core/status/health.ts';
@@ -19,9 +20,8 @@ function listProvenOneShots(deps: Dependencies, { name, snapshot, resolved }: Ev
   const { digest, services } = resolved.desired;
   const version = findDeployedVersion(deps, name, { revision: snapshot.revision.commit, digest });
   if (!version) return [];
-  return services
-    .filter((service) => service.oneShot ?? version.completed?.includes(service.name))
-    .map(({ name }) => name);
+  const oneShots = services.filter((service) => service.oneShot ?? version.completed?.includes(service.name));
+  return [...oneShots.map(({ name }) => name), ...listPreStartNames(resolved.desired)];
 }
 
 /** Whether the running deploy goes on if this service fails. */
@@ -73,7 +73,7 @@ export async function excuseFailedOneShots(
  * deploy like any other, so its one-shots must succeed, and only a rollback gets past them.
  */
 export function withRollbackHint(deps: Dependencies, evaluated: EvaluatedStack | undefined, fault: Fault): Fault {
-  if (fault.code !== 'ONE_SHOT_FAILED' || !evaluated || evaluated.rolledBackFrom) return fault;
+  if (findFailedOneShotName(fault) === null || !evaluated || evaluated.rolledBackFrom) return fault;
   const { name, resolved, images } = evaluated;
   const operation = deps.store.attempt(name)?.operation;
   const isRevert = operation === 'rollback' || (operation === 'update' && Object.keys(images.updates).length === 0);

@@ -3,6 +3,7 @@
 
 import { holdsData } from '../../core/archive/partial.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
+import { findFailedOneShotName } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
@@ -169,7 +170,7 @@ export class Trial {
     const unrepeated = this.#skippedOneShots.filter((name) => evaluated.failedOneShots?.includes(name));
     this.#gaps = [
       ...this.#gaps,
-      ...unrepeated.map((name) => `service ${name} has failed before the update, and does not run again`),
+      ...unrepeated.map((name) => `one-shot ${name} has failed before the update, and does not run again`),
     ];
     const leftOut = listLeftOut(ctx, evaluated.snapshot.revision.commit);
     this.#taken = [...this.#taken, ...leftOut.map(describeLeftOut), ...omitted];
@@ -392,7 +393,11 @@ export class Trial {
       const mayShareCause = !migration || migration.missesNetwork || (migration.lacks.length > 0 && !isExplained);
       if (this.#earlierFault && mayShareCause && !STEPS_AFTER_START.includes(this.#step))
         return `neither the update nor the version before it comes up: ${fault.message}. ${explainIsolation(this.#taken)}`;
-      if (migration && mayShareCause && this.#skippedOneShots.includes(String(fault.data['service'])))
+      if (
+        migration &&
+        mayShareCause &&
+        this.#skippedOneShots.includes(findFailedOneShotName(fault) ?? String(fault.data['service']))
+      )
         return `${fault.message}, as it did before the update. ${explainIsolation(this.#taken)}`;
       if (this.#bystanders.includes(String(fault.data['service'])))
         return `${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`;

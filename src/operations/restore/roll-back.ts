@@ -1,6 +1,7 @@
 // Returns a stack to the data, secrets and revision that it had before a failed restore.
 
 import { isStoredOutsideDocker } from '../../core/archive/archived-volumes.ts';
+import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -155,7 +156,7 @@ async function redeployPrevious(journal: RestoreJournal, applied: Applied, signa
   await releaseProviders(journal, revision, signal);
   const evaluated = await evaluateWithImages(ctx, target, revision);
   // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
-  const excusableOneShots = toDeployedVersion(applied).completed;
+  const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
   if (needsWork(evaluated)) await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal);
   journal.report(target, 'rolled back to its previous data');
 }

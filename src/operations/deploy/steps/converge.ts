@@ -2,6 +2,7 @@
 
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import type { Change } from '../../../core/diff/change.ts';
+import { findFailedOneShotName } from '../../../core/diff/compose-hooks.ts';
 import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -76,8 +77,10 @@ async function applyChanges(run: DeployRun, ctx: StepContext, evaluated: Evaluat
     });
     return true;
   } catch (error) {
-    if (!(error instanceof Fault) || error.code !== 'ONE_SHOT_FAILED') throw error;
-    const problem = { service: String(error.data['service']), code: error.code, message: error.message };
+    if (!(error instanceof Fault)) throw error;
+    const service = findFailedOneShotName(error);
+    if (service === null) throw error;
+    const problem = { service, code: 'ONE_SHOT_FAILED', message: error.message } as const;
     if (await excuseFailedOneShots(run.ctx, evaluated, [problem], ctx)) return false;
     throw error;
   }

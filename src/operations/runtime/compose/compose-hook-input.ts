@@ -1,4 +1,5 @@
 // Loads what is needed to stop and start the deployed services that have lifecycle hooks.
+import { withoutPreStartHooks } from '../../../core/compose/edit-model.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -35,11 +36,8 @@ export async function loadComposeHookInput(
         `commit ${commit} now resolves differently than when it was deployed; the next deploy fixes this`,
       );
     const { project, projectDir } = resolved.desired;
-    return {
-      hooked,
-      up: { project, projectDir, model: await loadPinnedModel(ctx, resolved, signal), signal },
-      loadError: null,
-    };
+    const model = withoutPreStartHooks(await loadPinnedModel(ctx, resolved, signal), applied.failedOneShots ?? []);
+    return { hooked, up: { project, projectDir, model, signal }, loadError: null };
   } catch (error) {
     signal.throwIfAborted();
     const message = ctx.deps.redact(asFault(error, 'COMPOSE_FAILED').message);

@@ -1,6 +1,7 @@
 // The state that is shared by the steps of one converge, which applies a stack's diff to the engine.
 
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
+import { withoutPreStartHooks } from '../../../core/compose/edit-model.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
@@ -106,7 +107,10 @@ export class ConvergeRun {
   async buildUpInput(services: Iterable<string>): Promise<UpInput> {
     const { project, projectDir } = this.desired;
     const { signal, note } = this;
-    const model = await this.evaluated.resolved.model(signal);
+    const model = withoutPreStartHooks(
+      await this.evaluated.resolved.model(signal),
+      this.evaluated.failedOneShots ?? [],
+    );
     return {
       project,
       projectDir,

@@ -3,7 +3,7 @@
 
 import { editModel } from '../../../core/compose/edit-model.ts';
 import { type PreStartHook, parseProject } from '../../../core/compose/project.ts';
-import { hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
+import { hasPreStartHooks, toPreStartName } from '../../../core/diff/compose-hooks.ts';
 import { RUNNING } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Model } from '../../../core/state/desired.ts';
@@ -29,7 +29,8 @@ export async function upWithPreStartJobs(run: ConvergeRun, input: UpInput): Prom
       if (condition === 'service_completed_successfully') await waitUntilCompleted(run, service);
     }
     const containers = await run.observeService(name);
-    if (containers.length > 0 && !containers.some(({ state }) => RUNNING.has(state)))
+    const isExcused = run.evaluated.failedOneShots?.includes(toPreStartName(name));
+    if (!isExcused && containers.length > 0 && !containers.some(({ state }) => RUNNING.has(state)))
       for (const [index, hook] of (project.services[name]?.pre_start ?? []).entries())
         await runHook(run, input.model, name, hook, index);
     await engine.up({ ...input, services: [name], forceRecreate: false, noRecreate: true });
@@ -75,7 +76,7 @@ async function runHook(
   );
   const exitCode = await deps.jobs.watch(name, () => {}, signal);
   if (exitCode === 0) return deps.jobs.remove(name, signal);
-  const data = { service, exitCode, log: await readLogTail(deps, name) };
+  const data = { service, isPreStart: true, exitCode, log: await readLogTail(deps, name) };
   throw new Fault('ONE_SHOT_FAILED', `${label} exited with code ${exitCode}`, { data });
 }
 
