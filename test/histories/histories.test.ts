@@ -5,17 +5,19 @@ import { createProjectVariant } from './generated-project.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
 import { SHOP_VARIANT } from './shop/variant.ts';
 import { isProtectedSeed } from './system/protection.ts';
+import { SLOWDOWN } from './system/slowdown.ts';
 
 const describeSettings = (seed: number): string =>
   isProtectedSeed(seed) ? 'the settings of protect' : 'plain settings';
 
 /**
- * The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a restore and a rollback.
+ * The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a rollback, a new
+ * secret and a restore that fails late.
  * Only seed 1007 has the settings of `protect`, because the gate makes each update several times as slow.
  */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
-  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '3,4' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '87,242' },
   { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1007' },
 ] as const;
 
@@ -41,7 +43,7 @@ for (const { subject, variant, variable, byDefault } of VARIANTS) {
         console.log([title, formatSteps(outcome), ...details].join('\n'));
         if (failure) throw new Error(`${failure.message}\n${replay}`);
       },
-      shrinks ? 0 : 1_800_000,
+      shrinks ? 0 : 1_800_000 * SLOWDOWN,
     );
 }
 

@@ -1,5 +1,6 @@
 // The error that ends a history, and the wait that raises it when a bound has passed.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { SLOWDOWN } from '../system/slowdown.ts';
 
 export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6' | 'G7';
 
@@ -24,11 +25,11 @@ export async function waitFor<T>(
   boundMs = BOUND_MS,
   pollMs = POLL_MS,
 ): Promise<T> {
-  const deadline = performance.now() + boundMs;
+  const deadline = performance.now() + boundMs * SLOWDOWN;
   while (performance.now() < deadline) {
     const result = await probe();
     if (result) return result;
     await sleep(pollMs);
   }
-  throw new Violation(guarantee, `expected within ${boundMs / 1000} s: ${expectation}`);
+  throw new Violation(guarantee, `expected within ${(boundMs * SLOWDOWN) / 1000} s: ${expectation}`);
 }

@@ -1,5 +1,6 @@
 // The steps that push commits to the shop, good and bad, and those that take them back.
-import type { Defect } from './release.ts';
+import type { Choices } from '../model/choices.ts';
+import type { Defect, Release } from './release.ts';
 import { rollBack } from './remedies.ts';
 import {
   CHANGES,
@@ -9,14 +10,18 @@ import {
   isServing,
   push,
   pushAny,
+  type Scene,
   type Step,
   waitForMoment,
 } from './step.ts';
 
 const WEIGHTS: Partial<Record<Change, number>> = { 'release with a migration': 7, 'convert the database files': 5 };
 
-/** The commits in which each defect may arrive. */
-const DEFECTS: Record<Defect, { readonly weight: number; readonly changes: readonly Change[] }> = {
+/** The commits in which each defect may arrive. Only the gate can contain a destructive migration. */
+const DEFECTS: Record<
+  Exclude<Defect, 'destructive migration'>,
+  { readonly weight: number; readonly changes: readonly Change[] }
+> = {
   'failing migration': { weight: 4, changes: ['release with a migration', 'change the app and the database'] },
   'crashing app': { weight: 5, changes: ['release', 'release with a migration'] },
   'crashing worker': { weight: 1, changes: ['release', 'release with a migration'] },
@@ -26,6 +31,23 @@ const DEFECTS: Record<Defect, { readonly weight: number; readonly changes: reado
   'failing build': { weight: 1, changes: ['change the app and the database'] },
   'invalid file': { weight: 1, changes: ['release'] },
 };
+
+/** Pushes a release that migrates the data and then crashes. It skips the gate, which would hold it. */
+export async function breakRelease(scene: Scene, choices: Choices, more: Partial<Release> = {}): Promise<void> {
+  const { model, world, judge, note } = scene;
+  // A backup in maintenance mode needs the app.
+  const defect = world.head.release.hasBackupHooks || choices.chance(0.4) ? 'crashing worker' : 'crashing app';
+  const oldApp = await judge.identifyApp();
+  note(defect);
+  await push(scene, 'release with a migration', { defect, safeUpdates: false, ...more });
+  model.phase = (await judge.expectFailure(oldApp)) ? 'contained' : 'down';
+}
+
+export async function fix({ model, world, judge }: Scene, more: Partial<Release> = {}): Promise<void> {
+  await world.commit({ ...world.head.release, defect: null, ...more }, 'fix');
+  await judge.expectReady();
+  model.phase = 'ready';
+}
 
 const changeSteps = (Object.keys(CHANGES) as Change[]).map(
   (change): Step => ({

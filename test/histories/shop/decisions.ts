@@ -6,7 +6,13 @@ import type { Release } from './release.ts';
 export type Decision = 'git' | 'rollback' | 'held rollback' | 'restore';
 
 /** These settings of a release change no container. */
-const SETTINGS = { hasBackupHooks: false, declaresDatabase: false, safeUpdates: false, isFrozen: false };
+const SETTINGS = {
+  hasBackupHooks: false,
+  declaresDatabase: false,
+  safeUpdates: false,
+  isFrozen: false,
+  hasSlowTest: false,
+};
 
 const APP_CHANGES = { version: 0, schema: 0, connections: 0 };
 

@@ -4,7 +4,8 @@ import { type Guarantee, Violation, waitFor } from '../judges/violation.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Alert } from './alerts.ts';
 import type { Decision, Decisions } from './decisions.ts';
-import { ATTEMPTS, type Defect, getAttemptMark, type Release } from './release.ts';
+import { OrderTracker, PARTS } from './orders.ts';
+import { ATTEMPTS, type Defect, getAttemptMark, type Release, SECRET } from './release.ts';
 import type { ShopWorld, Version } from './world.ts';
 
 /** A step may build, migrate and start five services twice. This is still far below the deploy's ten minutes. */
@@ -16,7 +17,12 @@ const ANSWER_MS = 30_000;
 const POLL_MS = 500;
 
 /** These end a deploy before it has migrated the data or replaced the app. */
-const EARLY_DEFECTS: readonly (Defect | null)[] = ['invalid file', 'failing build', 'failing migration'];
+const EARLY_DEFECTS: readonly (Defect | null)[] = [
+  'invalid file',
+  'failing build',
+  'failing migration',
+  'destructive migration',
+];
 
 /** What the Ready condition must say while the newest commit is kept out. */
 const REASONS: Record<Decision, string> = {
@@ -37,12 +43,14 @@ const keepsOldApp = ({ defect, isStartFirst }: Release): boolean =>
   EARLY_DEFECTS.includes(defect) || defect === 'failing conversion' || (defect === 'crashing app' && isStartFirst);
 
 export class ShopJudge {
+  readonly orders: OrderTracker;
   readonly #world: ShopWorld;
   readonly #decisions: Decisions;
   /** The last time that the stack was Ready: its version, the number of commits, and the highest schema. */
   #last: { readonly version: Version; readonly commits: number; readonly schema: number } | undefined;
 
   constructor(world: ShopWorld, decisions: Decisions) {
+    this.orders = new OrderTracker(world);
     this.#world = world;
     this.#decisions = decisions;
   }
@@ -112,6 +120,32 @@ export class ShopJudge {
       : this.expectWanted();
   }
 
+  /** Requires that the newest commit comes to rest for this reason, and that the version before it still serves. */
+  async expectKeptOut(reason: string): Promise<void> {
+    const { client, head } = this.#world;
+    const { wanted } = this.#decisions;
+    await this.waitForStatus('G5', `the update rests as ${reason}`, async (status) => {
+      if ((await client.readVersion()) === head.release.version)
+        throw new Violation('G5', `version ${head.release.version} went live, although it should be ${reason}`);
+      return findCondition(status, 'Ready')?.reason === reason && isIdle(status) && !status.activities?.length;
+    });
+    await this.expectService(wanted);
+  }
+
+  /** Requires that the newest secret reaches the version which the operator last asked for. */
+  async expectSecret(): Promise<void> {
+    const world = this.#world;
+    const { version } = this.#decisions.wanted;
+    for (const service of ['app', 'worker'])
+      await this.waitForStatus('G1', `the ${service} gets the new secret`, async () => {
+        const answer = await world.runIn(service, `echo $${SECRET} $(cat www/version)`).catch(() => '');
+        const [secret, running] = answer.trim().split(' ');
+        if (running && Number(running) !== version)
+          throw new Violation('G5', `a new secret has brought version ${running} in place of ${version}`);
+        return secret === world.secret;
+      });
+  }
+
   async expectSeen(commit: string): Promise<void> {
     await this.waitForStatus('G6', `the status is that of ${commit.slice(0, 7)}`, (status) =>
       status.conditions.some(({ revision }) => revision === commit),
@@ -133,7 +167,9 @@ export class ShopJudge {
     const { commit } = this.#world.head;
     const status = await this.waitForStatus('G5', 'the revert ends', (now) => {
       const ready = findCondition(now, 'Ready');
-      return ready?.revision === commit && (ready.status === 'True' || ready.reason === 'OneShotFailed');
+      return (
+        ready?.revision === commit && (ready.status === 'True' || /^(OneShot|Rehearsal)Failed$/.test(ready.reason))
+      );
     });
     if (isTrue(status, 'Ready')) return false;
     const { message } = findCondition(status, 'Ready')!;
@@ -145,11 +181,14 @@ export class ShopJudge {
   async expectService({ version }: Release): Promise<void> {
     const { client } = this.#world;
     const expect = <T>(expectation: string, probe: () => Promise<T | false>): Promise<T> =>
-      waitFor<T>('G6', expectation, () => probe().catch(() => false), ANSWER_MS, POLL_MS);
+      waitFor<T>('G6', expectation, () => probe().catch(() => null), ANSWER_MS, POLL_MS);
     await expect(`version ${version} answers through the proxy`, async () => (await client.readVersion()) === version);
     await expect('the shop takes an order', () => client.write());
-    for (const kind of ['orders', 'uploads'] as const) {
-      const missing = await expect(`the shop lists its ${kind}`, () => client.listMissing(kind));
+    for (const kind of PARTS) {
+      const missing = this.orders.listOwed(
+        kind,
+        await expect(`the shop lists its ${kind}`, () => client.listMissing(kind)),
+      );
       if (missing.length > 0) throw new Violation('G2', `acknowledged ${kind} are gone: ${missing.join(', ')}`);
     }
     const order = client.acknowledged.at(-1)!;
@@ -165,7 +204,7 @@ export class ShopJudge {
     const { defect } = release;
     await this.waitForStatus('G6', `the defect "${defect}" is reported`, (status) => {
       const ready = findCondition(status, 'Ready');
-      return ready?.revision === commit && ready.status === 'False';
+      return ready?.revision === commit && ready.status === 'False' && ready.reason !== 'DependencyNotReady';
     });
     if (release.safeUpdates && defect !== 'invalid file') {
       await this.#expectHeld(oldApp);
@@ -180,6 +219,15 @@ export class ShopJudge {
     if (keepsOldApp(release) && (await this.identifyApp()) !== oldApp)
       throw new Violation('G5', 'the old app was stopped or replaced, although it should have kept serving');
     return true;
+  }
+
+  async expectFailedRehearsal(): Promise<void> {
+    const { commit } = this.#world.head;
+    const status = await this.waitForStatus('G5', 'the gate decides', (now) => {
+      return isTrue(now, 'Stalled') && findCondition(now, 'Stalled')!.revision === commit && isIdle(now);
+    });
+    const { reason, message } = findCondition(status, 'Stalled')!;
+    if (reason !== 'RehearsalFailed') throw new Violation('G6', `the rehearsal did not find the defect: ${message}`);
   }
 
   /** Returns a text that changes whenever the app is restarted or replaced. */
@@ -218,9 +266,7 @@ export class ShopJudge {
 
   /** The gate's backup may restart the old app, but nothing may replace it. */
   async #expectHeld(oldApp: string): Promise<void> {
-    const status = await this.waitForStatus('G5', 'the gate decides', (now) => isTrue(now, 'Stalled') && isIdle(now));
-    const { reason, message } = findCondition(status, 'Stalled')!;
-    if (reason !== 'RehearsalFailed') throw new Violation('G6', `the rehearsal did not find the defect: ${message}`);
+    await this.expectFailedRehearsal();
     await this.expectService(this.lastGood.release);
     if ((await this.identifyApp()).split(' ')[0] !== oldApp.split(' ')[0])
       throw new Violation('G5', 'the old app was replaced, although its update failed the rehearsal');

@@ -4,6 +4,7 @@ import { getMigrationPath, renderShop, type ShopCompose } from '../../shop/shop.
 
 export type Defect =
   | 'failing migration'
+  | 'destructive migration'
   | 'crashing app'
   | 'crashing worker'
   | 'database typo'
@@ -41,6 +42,12 @@ export interface Release {
   readonly isFrozen: boolean;
   /** Whether a job is due each minute. */
   readonly hasFrequentJob: boolean;
+  /** Whether `dependsOn` names the second stack. */
+  readonly needsStock: boolean;
+  /** Whether a rehearsal stays in its `test` hook until a step lets it pass. */
+  readonly hasSlowTest: boolean;
+  /** The migration that deletes the rows of the oldest orders on purpose. */
+  readonly purge: { readonly schema: number; readonly lastOrder: number } | null;
   readonly defect: Defect | null;
 }
 
@@ -55,6 +62,14 @@ export const BACKUP_LOG = '/tmp/backups';
 export const END_OF_JOB = '/tmp/exported';
 /** The frequent job writes a line to this file in the proxy's container. */
 export const JOB_LOG = '/tmp/reminders';
+/** A restore stays in its last hook if this file exists in the proxy's container. */
+export const SLOW_RESTORE = '/tmp/slow-restore';
+/** That hook then creates the first of these files, and fails as soon as the second exists. */
+export const RESTORE_HOOK = { begun: '/tmp/warming-up', fail: '/tmp/cache-is-broken' };
+/** The slow test creates the first of these files in the copy's app, and passes as soon as the second exists. */
+export const TEST_HOOK = { begun: '/tmp/testing', pass: '/tmp/tested' };
+/** The variable of the app, the worker and the one-shot that holds a secret from the vault. */
+export const SECRET = 'MAIL_PASSWORD';
 
 export const refusesNewerSchema = ({ hasStrictTool, migration }: Release): boolean =>
   hasStrictTool && migration === 'one-shot';
@@ -65,6 +80,13 @@ const REFUSAL = `[ "$(sql -c 'select count(*) from migrations')" -le "$(count_mi
 
 const execIn = (service: string, script: string) => ({ exec: { service, command: ['sh', '-c', script] } });
 const toJob = (fields: object): string => stringify({ apiVersion: 'windlass/v1', kind: 'Job', ...fields });
+const waitForFile = (begun: string, end: string): string => `touch ${begun}; until [ -e ${end} ]; do sleep 1; done`;
+
+export const SLOW_TEST = { ...execIn('app', waitForFile(TEST_HOOK.begun, TEST_HOOK.pass)), timeout: '1h' };
+const WARM_UP = {
+  ...execIn('proxy', `[ -e ${SLOW_RESTORE} ] || exit 0; ${waitForFile(RESTORE_HOOK.begun, RESTORE_HOOK.fail)}; exit 1`),
+  timeout: '1h',
+};
 
 function renderBackupHooks({ hasBackupHooks }: Release): object {
   const dump = execIn('proxy', `echo begin >>${BACKUP_LOG}; while [ -e ${SLOW_BACKUP} ]; do sleep 1; done`);
@@ -79,6 +101,8 @@ function renderBackupHooks({ hasBackupHooks }: Release): object {
 /** A failing migration or a crashing app asks for this column and a suffix per attempt, and the database logs that. */
 export const getAttemptMark = ({ version }: Release): string => `attempt_${version}_`;
 
+export const getStockName = (shop: string): string => shop.replace(/shop$/, 'stock');
+
 export function renderRelease(name: string, release: Release): Record<string, string> {
   const { version, schema, migration, defect } = release;
   const settings = {
@@ -88,7 +112,13 @@ export function renderRelease(name: string, release: Release): Record<string, st
     ...(release.declaresDatabase && { databases: { [release.database]: 'postgres' } }),
     ...(release.rollsBack && { onFailure: 'rollback' }),
     ...(release.isFrozen && { windows: [FREEZE] }),
-    hooks: renderBackupHooks(release),
+    ...(release.needsStock && { dependsOn: [getStockName(name)] }),
+    vars: { [SECRET]: 'ref+vault://mail' },
+    hooks: {
+      ...renderBackupHooks(release),
+      post_restore: [WARM_UP],
+      ...(release.hasSlowTest && { test: [SLOW_TEST] }),
+    },
   };
   const files = renderShop(name, { version, schema, migration, settings, edit: (file) => editCompose(file, release) });
   const limit = `${defect === 'proxy typo' ? 'client_max_size' : 'client_max_body_size'} ${release.uploadLimit}m;`;
@@ -106,7 +136,11 @@ export function renderRelease(name: string, release: Release): Record<string, st
       schedule: '* * * * *',
       command: ['sh', '-c', `date >>${JOB_LOG}`],
     });
+  const { purge } = release;
+  if (purge) files[getMigrationPath(purge.schema)] += `delete from orders where id <= ${purge.lastOrder};\n`;
   const mark = getAttemptMark(release);
+  if (defect === 'destructive migration')
+    files[getMigrationPath(schema)] = 'delete from orders; commit; select 1 / 0;\n';
   if (defect === 'failing migration')
     files[getMigrationPath(schema)] = `select 'select ${mark}' || txid_current() \\gexec\n`;
   if (defect === 'crashing app') files['app/bin/serve'] = `psql -c "select ${mark}$(hostname)"\n`;
@@ -119,6 +153,8 @@ function editCompose({ services }: ShopCompose, release: Release): void {
   const { app, db } = services;
   const { defect, format } = release;
   if (release.isStartFirst) app.deploy = { update_config: { order: 'start-first' } };
+  for (const service of Object.values(services))
+    if (service.build) service.environment = { ...service.environment, [SECRET]: `\${${SECRET}:?}` };
   if (defect === 'invalid file') app.enviroment = {};
   const setting = defect === 'database typo' ? 'max_conections' : 'max_connections';
   db.command = ['postgres', '-c', `${setting}=${release.connections}`];

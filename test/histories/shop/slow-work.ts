@@ -3,6 +3,7 @@ import { Violation } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { requireSuccess, runCommand } from '../steps/step.ts';
 import { findCondition } from '../system/windlass.ts';
+import { fix } from './commits.ts';
 import { disturb, expectHeal, MAX_INCIDENTS } from './incidents.ts';
 import { BACKUP_LOG, BACKUP_OBSTACLE, END_OF_JOB, JOB_LOG, SLOW_BACKUP } from './release.ts';
 import { canRollBack, prepareRollback, rollBack } from './remedies.ts';
@@ -89,11 +90,7 @@ async function meetBackup(scene: Scene, choices: Choices): Promise<void> {
   else if (arrival === 'rollback') await rollBack(scene, choices.chance(0.5));
   else if (arrival === 'restart') requireSuccess(await runCommand(world, 'stack', 'restart', world.stack, 'worker'));
   else if (arrival === 'cancel') await cancel(scene);
-  else {
-    await world.commit({ ...world.head.release, defect: null }, 'fix');
-    await judge.expectReady();
-    model.phase = 'ready';
-  }
+  else await fix(scene);
 
   if (arrival !== 'crash' && arrival !== 'release')
     await expectLog('the cancelled backup runs its `always` action', (lines) => lines[1] === 'end');

@@ -56,6 +56,10 @@ const tune = ({ head }: ShopWorld) => ({ connections: head.release.connections +
 export const CHANGES = {
   release,
   'release with a migration': migrate,
+  'purge old orders': (world) => ({
+    ...migrate(world),
+    purge: world.head.release.purge ?? { schema: migrate(world).schema, lastOrder: Math.ceil(world.client.lastId / 2) },
+  }),
   'tune the database': tune,
   'change the app and the database': (world) => ({ ...migrate(world), ...tune(world) }),
   'convert the database files': ({ head }) => ({ format: head.release.format + 1 }),

@@ -9,8 +9,11 @@ import { DATA_STEPS, protect } from './data.ts';
 import { Decisions } from './decisions.ts';
 import { INCIDENT_STEPS } from './incidents.ts';
 import { ShopJudge } from './judge.ts';
-import type { Release } from './release.ts';
+import { expectStock, REHEARSAL_STEPS } from './rehearsals.ts';
+import { type Release, SECRET } from './release.ts';
 import { REMEDY_STEPS } from './remedies.ts';
+import { RESTORE_STEPS } from './restores.ts';
+import { SECRET_STEPS } from './secrets.ts';
 import { SLOW_STEPS } from './slow-work.ts';
 import { isReady, type Model, type Scene, type Step } from './step.ts';
 import { ShopWorld } from './world.ts';
@@ -24,8 +27,8 @@ const PAUSE_MS = 1000;
 const drawRelease = (choices: Choices): Release => ({
   version: 1,
   schema: 1,
-  migration: choices.chance(0.5) ? 'hook' : 'one-shot',
-  hasStrictTool: choices.chance(0.6),
+  migration: choices.chance(0.4) ? 'hook' : 'one-shot',
+  hasStrictTool: choices.chance(0.7),
   isStartFirst: choices.chance(0.5),
   rollsBack: choices.chance(0.35),
   hasBackupHooks: false,
@@ -39,12 +42,16 @@ const drawRelease = (choices: Choices): Release => ({
   uploadFormat: 1,
   isFrozen: false,
   hasFrequentJob: choices.chance(0.5),
+  needsStock: choices.chance(0.5),
+  hasSlowTest: false,
+  purge: null,
   defect: null,
 });
 
 async function startWithCompose({ world, judge }: Scene): Promise<void> {
   const { release } = world.head;
-  const compose = (...args: string[]) => run(['docker', 'compose', ...args], join(world.overlay, world.stack));
+  const compose = (...args: string[]) =>
+    run(['docker', 'compose', ...args], join(world.overlay, world.stack), { [SECRET]: world.secret });
   if (release.migration === 'hook') await compose('run', '--rm', 'app', 'sh', 'bin/migrate');
   await compose('up', '--detach');
   await judge.expectService(release);
@@ -53,7 +60,16 @@ async function startWithCompose({ world, judge }: Scene): Promise<void> {
 export const SHOP_VARIANT: Variant<Step> = {
   salt: 'shop',
   minLength: LENGTH,
-  steps: [...COMMIT_STEPS, ...INCIDENT_STEPS, ...DATA_STEPS, ...REMEDY_STEPS, ...SLOW_STEPS],
+  steps: [
+    ...COMMIT_STEPS,
+    ...INCIDENT_STEPS,
+    ...DATA_STEPS,
+    ...REMEDY_STEPS,
+    ...SLOW_STEPS,
+    ...RESTORE_STEPS,
+    ...REHEARSAL_STEPS,
+    ...SECRET_STEPS,
+  ],
   createRun(seed, note) {
     const world = new ShopWorld();
     const model: Model = { phase: 'ready', incidents: 0, decisions: new Decisions(), archive: null };
@@ -72,6 +88,7 @@ export const SHOP_VARIANT: Variant<Step> = {
         if (release.isBuilt) note('built in each deploy');
         if (release.hasStrictTool) note('strict migration tool');
         if (release.hasFrequentJob) note('frequent job');
+        if (release.needsStock) note('depends on the second stack');
         if (release.isStartFirst) note('start-first');
         if (release.rollsBack) note('onFailure: rollback');
         if (release.declaresDatabase) note('databases');
@@ -80,12 +97,16 @@ export const SHOP_VARIANT: Variant<Step> = {
         if (isTakeover) await startWithCompose(scene);
         world.windlass.start();
         await whileWriting(scene.judge.expectReady());
+        await expectStock(scene);
         if (isProtectedSeed(seed)) await whileWriting(protect(scene));
       },
       allows: (step, done) =>
         (done < LENGTH || (!isReady(model) && (done < LENGTH + OVERTIME || step.isCure === true))) &&
         step.isPossible(model, world),
-      perform: (step, choices) => whileWriting(step.run(scene, choices)),
+      async perform(step, choices) {
+        await whileWriting(step.run(scene, choices));
+        await scene.judge.orders.check();
+      },
     };
   },
 };

@@ -1,11 +1,12 @@
 // Everything that one history of the shop runs on.
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ShopClient } from '../../shop/client.ts';
 import { ensureShopImage } from '../../shop/image.ts';
 import { Shop } from '../../shop/shop.ts';
+import { requireSuccess } from '../steps/step.ts';
 import { type Container, Engine, getService, isRunning } from '../system/engine.ts';
 import { addSettings, runProtect, type Settings } from '../system/protection.ts';
 import { Repository } from '../system/repository.ts';
@@ -13,7 +14,8 @@ import { run } from '../system/run.ts';
 import { type StackStatus, Windlass } from '../system/windlass.ts';
 import { AlertReceiver } from './alerts.ts';
 import { AppImages } from './images.ts';
-import { type Release, renderRelease } from './release.ts';
+import { getStockName, type Release, renderRelease } from './release.ts';
+import { renderStock } from './stock.ts';
 
 export interface Version {
   readonly commit: string;
@@ -22,6 +24,8 @@ export interface Version {
 
 export class ShopWorld {
   readonly stack = `wlh${randomBytes(4).toString('hex')}-shop`;
+  /** The name of the second stack. */
+  readonly stock = getStockName(this.stack);
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'wlh-')));
   /** A clone of the first commit, which has `.env` and the database's folder. */
   readonly overlay = join(this.folder, 'checkout');
@@ -30,6 +34,12 @@ export class ShopWorld {
   readonly engine = new Engine();
   readonly alerts = new AlertReceiver();
   readonly versions: Version[] = [];
+  /** The IDs of the requests for restores. */
+  readonly restores: string[] = [];
+  stockVersion = 1;
+  /** The newest value of the shop's secret. */
+  secret = '';
+  readonly #stockRepository = new Repository(this.repository.path, this.stock);
   readonly #images = new AppImages(this.stack, this.folder);
   #shop: Shop | undefined;
   /** The settings of `protect` that no release decides on. */
@@ -55,12 +65,32 @@ export class ShopWorld {
       '--admin',
       `anna=${join(folder, 'anna.pub')}`,
     );
+    await this.#stockRepository.commit(renderStock(this.stockVersion, false), 'Add the stock');
     await this.commit(release, 'Add the shop');
     await repository.cloneTo(overlay, this.head.commit);
     this.#shop = await Shop.create(overlay, this.stack);
     const sources = [{ url: repository.path, ref: 'main' }];
     const notify = [{ url: await this.alerts.listen() }];
     this.windlass.configure({ sources, overlay, notify, archives: { directory: join(folder, 'archives') } }, anchor);
+    await this.rotateSecret();
+  }
+
+  /** Commits a new version of the second stack, which leaves the shop's release as it is. */
+  async releaseStock({ hasSlowTest }: { readonly hasSlowTest: boolean }): Promise<void> {
+    const commit = await this.#stockRepository.commit(
+      renderStock(++this.stockVersion, hasSlowTest),
+      'Release the stock',
+    );
+    this.versions.push({ ...this.head, commit });
+  }
+
+  async rotateSecret(): Promise<void> {
+    const file = join(this.folder, 'secret');
+    this.secret = randomBytes(8).toString('hex');
+    writeFileSync(file, this.secret);
+    // A restore may give the stack its own copy of the fleet's secret.
+    const scope = this.restores.length > 0 ? `stack/${this.stack}` : 'fleet';
+    requireSuccess(await this.windlass.tryCommand('vault', 'set', 'mail', '--scope', scope, '--from-file', file));
   }
 
   async commit(release: Release, message: string): Promise<void> {
@@ -103,8 +133,13 @@ export class ShopWorld {
     return this.engine.listContainers(this.stack);
   }
 
-  async findContainer(service: string): Promise<Container | undefined> {
-    return (await this.listContainers()).find((container) => getService(container) === service);
+  async findContainer(service: string, project = this.stack): Promise<Container | undefined> {
+    return (await this.engine.listContainers(project)).find((container) => getService(container) === service);
+  }
+
+  async hasFile(container: Container | undefined, path: string): Promise<boolean> {
+    if (!container) return false;
+    return (await this.engine.call('HEAD', `/containers/${container.Id}/archive?path=${path}`)).status === 200;
   }
 
   /** Returns the container of a job, if that runs. */
@@ -127,7 +162,7 @@ export class ShopWorld {
     await this.windlass.kill();
     this.alerts.close();
     await this.#shop?.client.stop();
-    await this.engine.removeAll(this.stack);
+    for (const name of [this.stack, this.stock]) await this.engine.removeAll(name);
     await this.#images.remove();
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }

@@ -1,5 +1,6 @@
 // Runs a program to its end.
 import { execFile } from 'node:child_process';
+import { SLOWDOWN } from './slowdown.ts';
 
 export interface Output {
   readonly code: number;
@@ -25,7 +26,7 @@ export const ENVIRONMENT = {
 
 export function tryRun([program, ...args]: readonly string[], cwd: string, env: object = {}): Promise<Output> {
   return new Promise((resolve) => {
-    const options = { cwd, env: { ...ENVIRONMENT, ...env }, timeout: 180_000 };
+    const options = { cwd, env: { ...ENVIRONMENT, ...env }, timeout: 180_000 * SLOWDOWN };
     execFile(program!, args, options, (error, out, err) =>
       resolve({ code: error ? Number(error.code ?? -1) : 0, out, err }),
     ).stdin?.end();

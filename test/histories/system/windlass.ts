@@ -8,6 +8,7 @@ import { stringify } from 'yaml';
 import { PROGRAM } from '../../program.ts';
 import { send } from './http.ts';
 import { ENVIRONMENT, type Output, run, tryRun } from './run.ts';
+import { SLOWDOWN } from './slowdown.ts';
 
 export interface Condition {
   readonly type: string;
@@ -23,6 +24,7 @@ export interface StackStatus {
   readonly applied: { readonly revision: string } | null;
   readonly attempt: object | null;
   readonly lastRehearsal?: { readonly revision: string; readonly outcome: string; readonly message: string };
+  readonly activities?: readonly object[];
   readonly lastRun: { readonly operation: string; readonly outcome: string } | null;
 }
 
@@ -50,8 +52,8 @@ export class Windlass {
       apiVersion: 'windlass/v1',
       kind: 'Controller',
       state: this.state,
-      // The timeout keeps its default of ten minutes, so that waiting for it breaks the bound of G5.
-      reconcile: { settle: '1s' },
+      // The timeout has its default of ten minutes, so that waiting for it breaks the bound of G5.
+      reconcile: { settle: '1s', timeout: `${10 * SLOWDOWN}m` },
       api: { listen: `unix:${join(this.#folder, 'api.sock')}`, tokenFile },
       ...settings,
     };
