@@ -1,16 +1,22 @@
 // Tests with Compose 5 that the copy of a rehearsal runs `pre_start` hooks, and confines them like its services.
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
 import { useCompose5 } from '../versions/compose5.ts';
 
 const SHOP = 'wlt-ps-shop';
 const COPY = `${SHOP}-drill`;
+const OLD = 'wlt-ps-old';
 const IMAGE = 'windlass-test/busybox:1';
 const NET_RAW = 1n << 13n;
 let fleet: Fleet;
 
 useCompose5();
+beforeAll(() => {
+  fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
+  fleet.owns(SHOP, COPY, OLD, `${OLD}-drill`);
+  fleet.removeLeftovers();
+});
 afterAll(async () => {
   await fleet?.dispose();
   const images = docker('images', '-q', '--filter', `label=com.docker.compose.project=${SHOP}`).split('\n');
@@ -44,9 +50,6 @@ volumes: { data: {} }
 });
 
 it('holds an update whose hook fails on the data, and passes its fix', async () => {
-  fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
-  fleet.owns(SHOP, COPY);
-  fleet.removeLeftovers();
   const apply = (version: number, script: string) => {
     fleet.push(declare(version, script));
     return fleet.windlass('apply', '--yes');
@@ -76,8 +79,7 @@ it('holds an update whose hook fails on the data, and passes its fix', async () 
 });
 
 it('gets past a hook that refuses the data of a failed release, in a drill, a rollback and every later start', async () => {
-  const stack = `${SHOP}-old`;
-  fleet.owns(stack, `${stack}-drill`);
+  const stack = OLD;
   const release = (version: number, command: string) => {
     fleet.push({
       [`stacks/${stack}/compose.yaml`]: `services:
@@ -91,15 +93,16 @@ volumes: { data: {} }
 `,
       [`stacks/${stack}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nsafeUpdates: false\n',
     });
-    return fleet.windlass('apply', stack, '--yes');
   };
   const expectSuccess = async (...args: string[]) => {
     const { code, out, err } = await fleet.windlass(...args);
     expect(code, out + err).toBe(0);
     return out + err;
   };
-  expect((await release(1, 'sleep 3600')).code).toBe(0);
-  expect((await release(2, 'ls /missing')).code).toBe(1);
+  release(1, 'sleep 3600');
+  await expectSuccess('apply', stack, '--yes');
+  release(2, 'ls /missing');
+  expect((await fleet.windlass('apply', stack, '--yes')).code).toBe(1);
   await expectSuccess('backup', stack);
   expect(await expectSuccess('backups', 'drill', stack)).toContain('one-shot app.pre_start failed');
   await expectSuccess('rollback', stack, '--yes');
