@@ -1,4 +1,5 @@
-// Heals what can be healed while a stack's deploy has failed or some of its containers are deliberately stopped.
+// Heals what can be healed while a stack's deploy has failed, a new secret waits, or some of its containers are
+// deliberately stopped.
 
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
@@ -7,8 +8,14 @@ import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { runPartialHeal } from '../operations/deploy/conclude-deploy.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
+import { failedBeforeHooks } from '../operations/reconcile/effective-revision.ts';
 import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
-import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
+import {
+  hasServerDown,
+  planHealBeforeNewValues,
+  planHealsAfterFailure,
+  planPartialHeal,
+} from '../operations/reconcile/partial-heal.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
@@ -59,6 +66,20 @@ export class PartialHealer {
     if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
     const heals = planHealsAfterFailure(ctx, name, { applied, newer }, grace?.services ?? new Set());
     return this.#apply(name, heals, trigger);
+  }
+
+  /** Brings servers back although the applied revision now resolves to other values, whose deploy has to wait. */
+  async healBeforeNewValues(name: string, index: ObservedIndex, trigger: string): Promise<void> {
+    const { ctx, deps, queue } = this.#scope;
+    const [applied, attempt] = [deps.store.applied(name), deps.store.attempt(name)];
+    if (!applied || applied.desired.swarm || (attempt && !failedBeforeHooks(attempt))) return;
+    if (!hasServerDown(deps, { name, applied, index })) return;
+    const evaluated = await ctx.revisions.evaluateApplied(name, index);
+    if (!evaluated || evaluated.resolved.desired.digest === applied.desired.digest) return;
+    const grace = this.trackStops(evaluated);
+    if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
+    const heal = planHealBeforeNewValues(ctx, { ...evaluated, attempt }, grace?.services ?? new Set());
+    return this.#apply(name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
   }
 
   /** Starts the services that an unfinished deploy has stopped. They are not drift, so only a hold prevents this. */

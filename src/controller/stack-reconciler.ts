@@ -250,7 +250,8 @@ export class StackReconciler {
       const stack = { ...restored.stack, drift: declared.stack.drift };
       result = await this.#reconcileEvaluated({ ...run, blockage }, { ...restored, stack });
       current = await observeAgain(ctx, restored).catch(() => null);
-    }
+    } else if (!this.#isStale(run))
+      await this.#partialHealer.healBeforeNewValues(run.name, declared.index, run.trigger);
     // The operator may have resumed or suspended the stack during the heal. The conditions describe the commit in git,
     // but the health is that of the services that were restored.
     const outcome = getHoldOutcome(revision.findHold(declared.stack) ?? hold);
@@ -300,7 +301,10 @@ export class StackReconciler {
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
     const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
     const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, blockage }, drifted) : DONE;
-    if (!drifted && !this.#isStale(run)) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
+    if (!drifted && !this.#isStale(run)) {
+      await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
+      await this.#partialHealer.healBeforeNewValues(name, index, trigger);
+    }
     await this.#partialHealer.abandonStops(name, blockage, index);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
     // An update that Swarm has paused may continue once its new tasks have stayed up for long enough. No event

@@ -6,6 +6,7 @@ import { createFileSecretProvider } from '../../src/adapters/secrets/file.ts';
 import { openVault } from '../../src/adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
 import { ROLLED_BACK } from './release-fleet.ts';
@@ -127,6 +128,37 @@ describe.each(Object.keys(SOURCES) as (keyof typeof SOURCES)[])('a new value out
     await shop.setValue('echo fixed');
     await shop.apply();
     expect(shop.readState('shop')).toBe(READY);
+  });
+});
+
+describe.each(['a freeze', 'a restore'])('a new secret that waits for the end of %s', (cause) => {
+  it.each([
+    ['kill', 'first-value'],
+    ['remove', 'second-value'],
+  ] as const)('does not keep a server down after a %s', async (action, value) => {
+    const shop = new Shop();
+    const { world, deps } = shop.sim;
+    const others = {
+      worker: { image: 'windlass-test/web:1', labels: { SMTP: '$SMTP' } },
+      migrate: { image: 'windlass-test/busybox:1', command: ['true'], labels: { SMTP: '$SMTP' } },
+    };
+    const app = { depends_on: { migrate: { condition: 'service_completed_successfully' } } };
+    await shop.setValue('first-value');
+    shop.declare(1, cause === 'a freeze' ? 'windows: [{ deny: "0 * * * *", duration: 2h }]' : '', app, others);
+    expect(await shop.apply()).toMatchObject({ code: 0 });
+    if (cause === 'a restore') deps.store.putHold('shop', createRestoredHold('0123456789ab', deps.clock.nowMs()));
+    const listOthers = () => ['shop-worker-1', 'shop-migrate-1'].map((name) => world.container(name).id);
+    const [applied, before] = [deps.store.applied('shop'), listOthers()];
+    await shop.setValue('second-value');
+    await shop.start();
+    await shop.wait(5_000);
+    world[action]('shop-app-1');
+    await shop.wait(30_000);
+    expect(world.container('shop-app-1').state).toBe('running');
+    expect(shop.readApp()).toBe(`1 ${value}`);
+    expect(listOthers()).toEqual(before);
+    expect(deps.store.applied('shop')).toEqual(applied);
+    expect(shop.readReady('shop')?.reason).toBe(cause === 'a freeze' ? 'OutsideWindow' : 'Held');
   });
 });
 

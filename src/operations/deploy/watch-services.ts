@@ -15,7 +15,7 @@ import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { isSuspended } from '../hooks/supersede.ts';
-import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
+import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { runPartialHeal } from './conclude-deploy.ts';
@@ -55,7 +55,7 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
       if (ended.aborted) return;
       const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
-      if (SAFEGUARD_STEPS.has(step) && hasServerDown(run, sampled) && !isHalfDeployed(run.deps, name)) {
+      if (SAFEGUARD_STEPS.has(step) && hasServerDown(run.deps, sampled) && !isHalfDeployed(run.deps, name)) {
         const heal = await planDeployedHeal(run, latest, step);
         if (heal && !ended.aborted) {
           await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
@@ -72,18 +72,6 @@ async function watch(run: DeployRun, ctx: StepContext, name: string, step: strin
       if (!ended.aborted)
         ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
-}
-
-function hasServerDown({ deps }: DeployRun, { name, applied, index }: EvaluatedStack): boolean {
-  if (!applied) return false;
-  const stopped = listBackupStops(deps, name);
-  const running = listProjectContainers(index, applied.project).filter(({ state }) => state === 'running');
-  return applied.desired.services.some(
-    ({ name, replicas }) =>
-      applied.roles[name] === 'running' &&
-      !stopped.has(name) &&
-      running.filter(({ service }) => service === name).length < replicas,
-  );
 }
 
 /** Plans the heal of the version that still runs. Swarm restarts its tasks by itself. */

@@ -178,7 +178,7 @@ export class EffectiveRevisions {
  * Whether the deploy failed before its first hook, so that a heal can ignore it. After that point, partly completed pre
  * hooks may have migrated data that the old version must not see.
  */
-const failedBeforeHooks = (attempt: Attempt): boolean =>
+export const failedBeforeHooks = (attempt: Attempt): boolean =>
   !attempt.touched &&
   attempt.completedPhases.length === 0 &&
   listOwedPhases(attempt).length === 0 &&

@@ -1,7 +1,8 @@
 // Plans the heals that cover only part of a stack: after a failed deploy, and while some of its containers are
 // deliberately stopped. Each result is an evaluation whose diff is reduced to the changes to apply.
 
-import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { Change } from '../../core/diff/change.ts';
+import { isFinished, listProjectContainers } from '../../core/diff/containers.ts';
 import { listLeavingWriters } from '../../core/diff/leaving-writers.ts';
 import { isOneShot, replacesContainer, selectSafeRepairs } from '../../core/diff/safe-repairs.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
@@ -11,11 +12,27 @@ import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import { type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { listBackupStops } from '../guards/backup-stops.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+
+export function hasServerDown(
+  deps: Dependencies,
+  { name, applied, index }: Pick<EvaluatedStack, 'name' | 'applied' | 'index'>,
+): boolean {
+  if (!applied) return false;
+  const stopped = listBackupStops(deps, name);
+  const running = listProjectContainers(index, applied.project).filter(({ state }) => state === 'running');
+  return applied.desired.services.some(
+    ({ name, replicas }) =>
+      applied.roles[name] === 'running' &&
+      !stopped.has(name) &&
+      running.filter(({ service }) => service === name).length < replicas,
+  );
+}
 
 /** Keeps the safe repairs of all services but the `excluded` ones. */
 export function planPartialHeal(
@@ -52,6 +69,35 @@ export function planPartialHeal(
     mayCreate: (service) => mayCreate(service) && hasInputs(service),
   });
   return { ...evaluated, diff: { ...diff, changes } };
+}
+
+/**
+ * Plans the heal of the applied revision while a new secret or host file waits for its deploy. A stopped container is
+ * started with the values that it has. A missing one can only get the new values, unless a deploy of those has failed.
+ */
+export function planHealBeforeNewValues(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  excluded: ReadonlySet<string>,
+): EvaluatedStack {
+  const { applied, attempt, diff, index, resolved } = evaluated;
+  const findDeployed = (service: string): DesiredService | undefined =>
+    applied?.desired.services.find(({ name }) => name === service);
+  const stopped = listProjectContainers(index, resolved.desired.project).filter(({ state }) => state === 'exited');
+  const changes = diff.changes.flatMap((change): Change[] => {
+    if (change.repair !== 'recreate') return [change];
+    const container = stopped.find(({ id }) => id === change.id);
+    const { service, name, id } = change;
+    const deployed = findDeployed(service);
+    if (!container || !deployed || isFinished({ applied }, deployed, container, deployed)) return [];
+    const detail = `exit code ${container.exitCode ?? '?'}`;
+    return [{ repair: 'start', cause: 'stopped', service, name, id, detail, fields: [], argument: '', aliases: [] }];
+  });
+  const mayCreate = (service: DesiredService): boolean => {
+    const before = findDeployed(service.name);
+    return isSameDefinition(before, service) || (before?.image === service.image && !attempt?.lastFault);
+  };
+  return planPartialHeal(ctx, { ...evaluated, diff: { ...diff, situation: 'drift', changes } }, excluded, mayCreate);
 }
 
 /**
