@@ -340,7 +340,7 @@ describe('a stack created by a request', () => {
     const world = await cloned();
     const cliCtx = new OperationContext(world.sim.deps);
     const diff = async () => {
-      const evaluated = await world.sim.run(evaluateStack(cliCtx, 'shop2'));
+      const { evaluation: evaluated } = await world.sim.run(evaluateStack(cliCtx, 'shop2'));
       return evaluated.kind === 'evaluated' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
     };
     expect(await diff()).toEqual([]);
