@@ -18,6 +18,8 @@ export const SECRET_STEPS: readonly Step[] = [
       requireSuccess(await runCommand(world, 'reconcile', world.stack));
       // A freeze and the hold of a restore keep the new value waiting.
       if (!world.head.release.isFrozen && model.decisions.last !== 'restore') await judge.expectSecret();
+      // The value may reach the right version first, and bring the rejected one only in the following reconcile.
+      if (!isReady(model)) await judge.expectCurrent();
       await judge.expectCurrent();
     },
   },
