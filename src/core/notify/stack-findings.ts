@@ -77,9 +77,10 @@ export function findStackFinding(
     // After a resume, Ready keeps the reason until the deploy has ended.
     if (open?.stages && readActivity().kind !== 'rollback') return null;
     // Those who know that the rollback failed need to hear that its retry has succeeded.
-    return open?.stages?.includes(`failed rollback ${ready.revision}`)
-      ? { ...finding, stage: `rollback ${ready.revision}` }
-      : finding;
+    if (open?.stages?.includes(`failed rollback ${ready.revision}`))
+      return { ...finding, stage: `rollback ${ready.revision}` };
+    // A failed deploy may have been announced already, as when its rollback takes long.
+    return { ...finding, stage: 'automatic rollback' };
   }
   if (INVALID_REASONS.includes(ready.reason)) return describeFailure(stack, 'invalid configuration', ready);
   const { kind, isRunning } = readActivity();

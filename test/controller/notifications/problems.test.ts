@@ -5,6 +5,7 @@ import { Fault } from '../../../src/core/fault.ts';
 import type { RequestSnapshot } from '../../../src/core/request/lifecycle.ts';
 import { publishEvent } from '../../../src/state/event-bus.ts';
 import type { FollowedPullRequest } from '../../../src/state/records/pull-request.ts';
+import { behaviours } from '../../sim/docker/behaviour.ts';
 import { MemoryForge } from '../../sim/memory-forge.ts';
 import { compose, declare, READY } from '../node-fleet.ts';
 import { NotifyFleet, type TestReceiver } from './notify-fleet.ts';
@@ -77,6 +78,17 @@ describe('deploys', () => {
     await fleet.until({ shop: 'False RolledBack' });
     await fleet.wait(3_000);
     expect(all.take()).toEqual(['firing RolledBack shop']);
+  });
+
+  it('reports an automatic rollback although a failure has been reported', async () => {
+    await deploy(declare('shop', 'onFailure: rollback'));
+    fleet.push({ [SHOP]: compose('missing:1') });
+    await fleet.wait(4_000);
+    fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.exit1);
+    fleet.push({ [SHOP]: compose('web:2') });
+    await fleet.until({ shop: 'False RolledBack' });
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['firing ImageMissing shop', 'firing RolledBack shop']);
   });
 
   it('closes the problem of a stack that is removed, in one message', async () => {
