@@ -31,6 +31,7 @@ function readSettings(stack: LoadedStack): object {
     jobs: Object.fromEntries(jobs),
     backup: readBackupSettings(stack),
     databases: stack.databases,
+    ask: stack.ask,
     submodules: Object.fromEntries(Object.entries(stack.submodules ?? {}).map(([path, id]) => [path, id.slice(0, 12)])),
     windows: stack.windows.map(
       ({ allow, deny, durationMs, timezone }) =>

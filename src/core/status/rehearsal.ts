@@ -1,4 +1,5 @@
 // The result of trying an update on a copy of a stack's data.
+import type { Evidence } from '../ask/evidence.ts';
 import { formatDuration } from '../spec/duration.ts';
 
 export interface Rehearsal {
@@ -29,6 +30,8 @@ export interface Rehearsal {
    * What the rehearsal did not test: things that the real update does or has, and the stack's temporary copy did not.
    */
   readonly notExercised: readonly string[];
+  /** What the outcome rests on. Absent if the update did not come up, and in the results of older versions. */
+  readonly evidence?: Evidence;
   /** The tables of declared databases that the update dropped or emptied. Absent if there are none. */
   readonly lostTables?: readonly string[];
   /** Set with `REHEARSAL_NO_DATA` if the stack has never had any data to back up. The gate then lets the update through. */

@@ -1,4 +1,5 @@
 // The stored schedules, progress and results of drills.
+import type { Evidence } from '../../core/ask/evidence.ts';
 import type { Schedule } from '../../core/status/schedule.ts';
 
 /**
@@ -37,6 +38,8 @@ export interface LastDrill {
   readonly code: string;
   /** The summary or error message, with secrets redacted. */
   readonly message: string;
+  /** What the outcome rests on. Absent if the copy did not come up, and in the results of older versions. */
+  readonly evidence?: Evidence;
   readonly atMs: number;
   readonly durationMs: number;
 }

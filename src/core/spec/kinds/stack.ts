@@ -14,6 +14,7 @@ import {
   Port,
   Service,
   strict,
+  Timeout,
   Timestamp,
   Window,
   ZonedCron,
@@ -160,6 +161,46 @@ export const Databases = mapOf(
     { description: '`postgres`, `mariadb`, `mysql`, or `{ kind: postgres, upgrade: image }`' },
   ),
   'a map of services to their kind of database server; backups dump them while they run',
+);
+
+const AskedPath = Type.String({
+  pattern: '^/(?!/)[!"$->@-\\[\\]-~]{0,199}$',
+  description: 'a path such as /health, in ASCII and without a query',
+});
+
+const Ask = mapOf(
+  Service,
+  Type.Union(
+    [
+      Type.Boolean(),
+      Type.Object(
+        {
+          paths: Type.Optional(
+            Type.Array(AskedPath, {
+              minItems: 1,
+              maxItems: 10,
+              uniqueItems: true,
+              description: 'a list of the paths to ask for; default: /',
+            }),
+          ),
+          host: Type.Optional(
+            Type.String({
+              pattern: '^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}(?::[0-9]{1,5})?$',
+              description:
+                'a host name such as blog.example.com, with an optional port; default: the one in the Traefik, Caddy or `VIRTUAL_HOST` settings of the service',
+            }),
+          ),
+          wait: Type.Optional({
+            ...Timeout,
+            description: 'a duration above zero such as "5m": how long the service may take to answer after its start',
+          }),
+        },
+        strict,
+      ),
+    ],
+    { description: 'false to send the service no requests, or a map of `paths`, `host` and `wait`' },
+  ),
+  'a map of services to how rehearsals, drills and gated updates ask them for a page',
 );
 
 const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
@@ -309,6 +350,7 @@ export const Stack = Type.Object(
       ),
     ),
     databases: Type.Optional(Databases),
+    ask: Type.Optional(Ask),
     backup: Type.Optional(BackupSettings),
     hooks: Type.Optional(Hooks),
   },

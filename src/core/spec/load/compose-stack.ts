@@ -124,7 +124,7 @@ function checkAgainstProject(
       help: 'write its settings under `backup:` of stack.yaml',
       place: { file: stray, line: 1, column: 1 },
     });
-  for (const key of ['ports', 'replicas', 'databases'] as const)
+  for (const key of ['ports', 'replicas', 'databases', 'ask'] as const)
     for (const service of Object.keys(doc[key] ?? {}))
       if (project.services && !project.services.includes(service))
         diagnostics.push({

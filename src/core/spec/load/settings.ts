@@ -43,6 +43,7 @@ export type StackSettings = Pick<
   | 'windows'
   | 'backup'
   | 'databases'
+  | 'ask'
 >;
 
 /** The settings that do not depend on the node or on other stacks. */
@@ -83,6 +84,7 @@ export function resolveSettings(
     windows: resolveWindows(doc, fleet),
     backup: doc?.backup ?? null,
     ...(doc?.databases && { databases: doc.databases }),
+    ...(doc?.ask && { ask: doc.ask }),
   };
 }
 
