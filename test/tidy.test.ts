@@ -41,7 +41,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['storage'],
   ['images'],
   ['runtime'],
-  ['databases'],
+  ['databases', 'ask'],
   ['hooks'],
   ['jobs'],
   ['takeover'],

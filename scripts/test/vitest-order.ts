@@ -58,6 +58,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/trust': 26,
   'integration/payload-over-tls': 22,
   'integration/install': 21,
+  'integration/ask': 20,
   'compat/stored-state.slow': 189,
   'e2e/round-trip': 186,
   'controller/slow-work-table.slow': 119,

@@ -148,6 +148,10 @@ export const FAULTS = {
     retry: 'retry',
     help: "read the health check's output in `windlass get STACK`, then the service's logs",
   },
+  ANSWER_FAILED: {
+    retry: 'retry',
+    help: "the service runs, but no longer serves its page; check the service's logs",
+  },
   SERVICE_CRASHED: { retry: 'retry', help: "check the service's logs" },
   ONE_SHOT_FAILED: { retry: 'retry', help: "check the one-shot service's logs" },
   UPDATE_ROLLED_BACK: {

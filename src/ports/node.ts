@@ -19,8 +19,8 @@ export interface NodePorts {
   readonly jobs: JobRunner;
   /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
-  /** Reaches the ports of an opened backup. Absent if the engine is simulated. */
-  readonly relay?: PortRelay;
+  /** Reaches the ports of containers, whether or not they are published. */
+  readonly relay: PortRelay;
   /**
    * Runs restic in the node's helper container, and says why it cannot be used there, or returns null. Throws the engine's
    * error if it cannot tell.

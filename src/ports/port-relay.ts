@@ -1,4 +1,4 @@
-// Carries TCP connections from this host's loopback to a container that publishes no port and has no route to any host.
+// Carries TCP connections and HTTP requests from this host to a container that publishes no port and has no route to any host.
 import type { Duplex } from 'node:stream';
 
 export interface LoopbackListener {
@@ -18,7 +18,30 @@ export interface PortRelay {
   open(containerId: string, signal: AbortSignal): Promise<ContainerRelay>;
 }
 
+export interface PageRequest {
+  readonly port: number;
+  /** Gives the path, the `Host` header and `X-Forwarded-Proto`. The request goes to the container, whatever the host. */
+  readonly url: URL;
+  readonly isTls: boolean;
+  /** Whether the port is known to speak HTTP. Otherwise a port that shows no sign of HTTP is given up within seconds. */
+  readonly isHttp: boolean;
+  readonly timeoutMs: number;
+}
+
+/**
+ * `html` is the start of an HTML page with status 200. It may hold users' data, so never keep it. `other` is a refused
+ * or closed connection, or another protocol.
+ */
+export type PageResponse =
+  | { readonly status: number; readonly location: string | null; readonly html: string }
+  | 'silent'
+  | 'other';
+
 export interface ContainerRelay {
+  /** Lists the TCP ports that listen beyond loopback, lowest first. It is empty on the host's network. */
+  listPorts(): Promise<readonly number[]>;
+  /** Sends one GET request, and follows no redirect. */
+  request(page: PageRequest, signal: AbortSignal): Promise<PageResponse>;
   /** False once the container has stopped or restarted, or the connection to its node was lost. */
   isUsable(): Promise<boolean>;
   /** Resolves when the container's side has ended: with false if nothing listens on the port. */

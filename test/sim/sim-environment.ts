@@ -19,6 +19,7 @@ import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
 import { openSimJobRunner } from './docker/job-runner.ts';
+import { openSimPortRelay } from './docker/port-relay.ts';
 import { SimWorld } from './docker/world.ts';
 import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
@@ -68,6 +69,7 @@ export class SimEnvironment {
       engine: openSimContainerEngine(world),
       swarm: openSimSwarm(world),
       jobs: openSimJobRunner(world),
+      relay: openSimPortRelay(world),
       payloads: null,
       sharesFileSystem: async () => true,
       findResticObstacle: async () => null,

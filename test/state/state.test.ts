@@ -63,6 +63,7 @@ const KEYS = {
     secretRedirects: 'secrets-of/',
     drillSchedules: 'drill-schedule/',
     rehearsals: 'rehearsals/',
+    answers: 'answers/',
     drillRounds: 'drill-round/',
     lastDrills: 'last-drill/',
     lastPassedDrills: 'last-verified/',
@@ -209,6 +210,7 @@ describe('clearStack', () => {
     [
       'uninstall',
       [
+        'answers/',
         'drill-round/',
         'reusable-payloads/',
         'installing/',
@@ -228,6 +230,7 @@ describe('clearStack', () => {
     [
       'purge',
       [
+        'answers/',
         'drill-round/',
         'dump-proofs/',
         'fresh-extensions/',

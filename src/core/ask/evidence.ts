@@ -9,6 +9,8 @@ export interface Answer {
   readonly path: string;
   /** Set if the port speaks TLS. */
   readonly isTls?: true;
+  /** Set if the page is the application's installer, which it shows when it finds no data. */
+  readonly isInstaller?: true;
 }
 
 /** The answers of one service to the same request, before and after an update. */
@@ -23,7 +25,8 @@ export interface ComparedAnswer {
   /**
    * `same` and `changed` are good answers, and `changed` has another status, path or port than before. `new` is a good
    * answer where there was none. `unproven` is a server error or an installer that is no worse than before, so it says
-   * nothing about the update. `failed` is a good answer that has turned into one of those, or into silence.
+   * nothing about the update. `failed` is a good answer that has turned into one of those, into silence, or
+   * into "not found" for a path that the stack names.
    */
   readonly verdict: 'same' | 'changed' | 'new' | 'unproven' | 'failed';
 }
@@ -42,7 +45,8 @@ export const isGoodAnswer = ({ verdict }: ComparedAnswer): boolean => verdict !=
 /** Such as "web:80 answered 200, as before". */
 export function describeAnswer({ service, path, before, after, verdict }: ComparedAnswer): string {
   const request = path === '/' ? '' : ` for ${path}`;
-  const format = (answer: Answer): string => `${answer.status}${answer.path === path ? '' : ` at ${answer.path}`}`;
+  const format = (answer: Answer): string =>
+    `${answer.status}${answer.isInstaller ? ' with an installer' : ''}${answer.path === path ? '' : ` at ${answer.path}`}`;
   const now = after
     ? `${service}:${after.port} answered ${format(after)}${request}`
     : `${service} gave no HTTP answer${request}`;

@@ -142,7 +142,7 @@ export interface LoadedStack {
   readonly inheritsBackupSchedule?: true;
   /** The `databases` of the Stack document. `listDatabases` adds those of the app. */
   readonly databases?: Stack['databases'];
-  /** By service, how it is asked for a page. Read it with `readAskSettings`. */
+  /** By service, how it is asked for a page. Read it with `listAskedServices`. */
   readonly ask?: Stack['ask'];
   /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */
   readonly extensions: Readonly<Record<string, Extension>>;

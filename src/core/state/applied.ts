@@ -1,6 +1,7 @@
 // The stored records of a stack: its last successful deploy, its unfinished attempt and its hold. None is kept on
 // containers.
 
+import type { ServiceAnswer } from '../ask/compare.ts';
 import type { Schedule } from '../status/schedule.ts';
 import type { Desired } from './desired.ts';
 import { haveSameImages, type ImagePins } from './image-pin.ts';
@@ -98,6 +99,11 @@ export interface Attempt {
    * inherits them from the one that it replaces.
    */
   readonly stopped?: Readonly<Record<string, number>> | undefined;
+  /**
+   * For an update with a gate: how the live stack answered before any attempt changed it, and how the rehearsal's copy
+   * answered after this update, which shows the ports that speak HTTP.
+   */
+  readonly answers?: { readonly before: readonly ServiceAnswer[]; readonly ofCopy: readonly ServiceAnswer[] };
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
   /** The one-shots whose failure this rollback has got past. */

@@ -47,6 +47,7 @@ export const FAULT_REASONS = {
   STACK_RENAMED: 'Conflict',
   PROJECT_CONFLICT: 'Conflict',
   SERVICE_UNHEALTHY: 'Unhealthy',
+  ANSWER_FAILED: 'Unhealthy',
   SERVICE_CRASHED: 'CrashLoop',
   ONE_SHOT_FAILED: 'OneShotFailed',
   UPDATE_ROLLED_BACK: 'RolledBack',

@@ -29,6 +29,7 @@ export const DEPLOY_STEPS = [
   'converge',
   'settle',
   'post-hooks',
+  'ask',
   'record',
 ] as const;
 
@@ -39,6 +40,7 @@ export const DEPLOY_STEPS = [
 const OPTIONAL_STEPS: Readonly<Record<string, (stack: EvaluatedStack) => unknown>> = {
   rehearse: ({ safeguards }) => safeguards,
   'back-up': ({ safeguards }) => safeguards,
+  ask: ({ safeguards }) => safeguards,
   'check-databases': ({ stack }) => listDatabases(stack).length > 0,
 };
 

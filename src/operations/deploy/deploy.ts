@@ -431,6 +431,10 @@ function recordStart(
     ...(before?.stopped ? { stopped: before.stopped } : {}),
     ...(before?.touched ? { touched: true } : {}),
     ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup, backupGaps: before.backupGaps } : {}),
+    // The old version's answers stay the measure once it may be gone. The copy's hold only for the same update.
+    ...(before?.answers && (before.touched || listOwedPhases(before).length > 0)
+      ? { answers: { ...before.answers, ...(!isRetry && { ofCopy: [] }) } }
+      : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),

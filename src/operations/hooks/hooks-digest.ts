@@ -62,9 +62,12 @@ export function digestPhase(subject: Subject, phase: HookPhase): string {
   return digestParts(JSON.stringify([actions, inputs]));
 }
 
-/** Hashes all phases that a deploy may run. */
+/** Hashes all phases that a deploy may run, and the `ask` settings, which can fail a deploy as a hook can. */
 export const digestDeployHooks = (subject: Subject): string =>
-  digestParts(...DEPLOY_PHASES.map((phase) => digestPhase(subject, phase)));
+  digestParts(
+    ...DEPLOY_PHASES.map((phase) => digestPhase(subject, phase)),
+    ...(subject.stack.ask ? [JSON.stringify(subject.stack.ask)] : []),
+  );
 
 /** Resolves the stack with the profiles of a service that only a job runs. */
 type ResolveJob = (service: string) => Promise<{ readonly desired: Desired }>;

@@ -141,6 +141,7 @@ export const restrictNodePorts = (deps: Dependencies, signal: AbortSignal): Node
   ),
   swarm: restrict<Swarm>({ observe: () => deps.swarm.observe(signal) }, 'it needs to change the Swarm'),
   jobs: restrict({}, 'it needs to run a job'),
+  relay: restrict({}, 'it needs to reach a container'),
   payloads: null,
   sharesFileSystem: deps.sharesFileSystem,
   findResticObstacle: async () => 'a preview starts no helper container',

@@ -2,6 +2,7 @@
 // restored from an archive of the live stack and then updated.
 
 import { holdsData } from '../../core/archive/partial.ts';
+import type { Evidence } from '../../core/ask/evidence.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { findFailedOneShotName } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
@@ -17,6 +18,7 @@ import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
 import { ArchiveSource } from '../archive/archive-source.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { followsFailedRelease } from '../archive/unfinished-deploy.ts';
+import { listHealthchecks } from '../ask/first-answers.ts';
 import type { OperationContext } from '../context.ts';
 import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
@@ -39,6 +41,7 @@ import {
 } from '../restore/drill/copies.ts';
 import { findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
+import { AnswerWatch } from './answer-watch.ts';
 import type { CopyContexts } from './copy-commit.ts';
 import { describeLeftOut, type FailedMigration, findFailedMigration } from './failed-migration.ts';
 import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
@@ -61,7 +64,7 @@ const PREPARATIONS: Readonly<Record<string, string>> = {
 const STEPS_WITHOUT_DATA = ['plan', 'pull', 'build'];
 
 /** By these steps, the update has come up, so it no longer matters whether the version before it did. */
-const STEPS_AFTER_START = ['post_update', 'post_deployed', 'tables', 'test'];
+const STEPS_AFTER_START = ['post_update', 'post_deployed', 'tables', 'test', 'ask'];
 
 export class Trial {
   readonly #ctx: OperationContext;
@@ -71,6 +74,9 @@ export class Trial {
   readonly #options: CopyOptions;
   readonly #copy: string;
   readonly #tables = new TableWatch();
+  #answers: AnswerWatch | null = null;
+  /** Null until the update has come up and passed its `test` hooks. */
+  #evidence: Evidence | null = null;
   #step = 'plan';
   #archive = '';
   #planned: EvaluatedStack | null = null;
@@ -191,6 +197,10 @@ export class Trial {
     const databases = listDatabases(planned.stack).filter(({ service }) =>
       desired.services.some(({ name }) => name === service),
     );
+    // A first request may write to the database, so it comes before the count.
+    const answers = new AnswerWatch(isolated, planned, this.#options);
+    this.#answers = answers;
+    await answers.askBefore(ctx, store.applied(this.#copy)!.desired, this.#earlierFault === null);
     await this.#tables.countBefore(isolated, store.applied(this.#copy)!.desired, databases, signal);
 
     note?.(`updating ${this.#copy} to ${this.#subject.revision.slice(0, 7)}`);
@@ -221,7 +231,13 @@ export class Trial {
     )
       this.#data = 'present';
     this.#step = 'test';
-    await testCopy(isolated, this.#copy, this.#options, this.#run.addHook).catch(fail);
+    const hasTests = await testCopy(isolated, this.#copy, this.#options, this.#run.addHook).catch(fail);
+
+    this.#step = 'ask';
+    const healthchecks = await listHealthchecks(isolated, desired);
+    await answers.compare(evaluated).finally(() => {
+      this.#evidence = { hasTests, healthchecks, answers: answers.answers };
+    });
   }
 
   async #checkData(planned: EvaluatedStack, neighbours: readonly Neighbour[], copies: Copies): Promise<void> {
@@ -333,7 +349,10 @@ export class Trial {
       migrations: this.#update?.migrations ?? [],
       updateMs: this.#update?.durationMs ?? null,
       ...(this.#update?.downtimeMs !== undefined && { downtimeMs: this.#update.downtimeMs }),
-      notExercised: [...new Set([...this.#gaps, ...this.#taken, ...this.#tables.gaps].map(redact))],
+      notExercised: [
+        ...new Set([...this.#gaps, ...this.#taken, ...this.#tables.gaps, ...(this.#answers?.gaps ?? [])].map(redact)),
+      ],
+      ...(this.#evidence && { evidence: this.#evidence }),
       ...(this.#tables.lost.length > 0 && { lostTables: this.#tables.lost.map(redact) }),
       ...(!fault && this.#missing.length === 0 && this.#data === 'never' && { neverHadData: true as const }),
       atMs: clock.nowMs(),

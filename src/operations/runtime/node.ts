@@ -9,7 +9,7 @@ import { ComposeRuntime } from './compose/compose-runtime.ts';
 import type { StackRuntime } from './stack-runtime.ts';
 import { SwarmRuntime } from './swarm/swarm-runtime.ts';
 
-export interface Node extends Omit<NodePorts, 'findResticObstacle'> {
+export interface Node extends Omit<NodePorts, 'findResticObstacle' | 'relay'> {
   readonly name: string;
   readonly observer: EngineObserver;
   /** Defaults to Compose. Throws USAGE for a runtime that is not registered. */

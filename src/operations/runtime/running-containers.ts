@@ -7,6 +7,8 @@ import { findNodeContext } from './swarm/cluster-nodes.ts';
 
 export interface RunningContainer {
   readonly id: string;
+  /** Only on Swarm. */
+  readonly taskId?: string;
   /**
    * Returns the context of the container's node. If that node is unknown or unreachable, the error starts with "Swarm
    * node HOST SUBJECT", where `subject` is a phrase such as "runs service web".
@@ -28,8 +30,8 @@ export async function listRunningContainers(
   return listStackServices(swarm, project)
     .filter((service) => getServiceKey(service, project) === name)
     .flatMap((service) => listLiveTasks(swarm, service))
-    .flatMap(({ Status, NodeID = '' }): RunningContainer | [] => {
+    .flatMap(({ ID: taskId, Status, NodeID = '' }): RunningContainer | [] => {
       const id = Status.State === 'running' && Status.ContainerStatus?.ContainerID;
-      return id ? { id, findContext: (subject) => findNodeContext(ctx, swarm, NodeID, signal, subject) } : [];
+      return id ? { id, taskId, findContext: (subject) => findNodeContext(ctx, swarm, NodeID, signal, subject) } : [];
     });
 }

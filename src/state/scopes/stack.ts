@@ -1,5 +1,6 @@
 // The values that are stored per stack. The ID is the stack's name unless a comment gives another.
 
+import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { Reloaded } from '../../core/diff/context.ts';
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
@@ -178,6 +179,8 @@ export function defineStackScope(store: StateStore) {
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
     /** Newest first. */
     rehearsals: define<readonly StoredRehearsal[]>('rehearsals/', { clearOn: ['uninstall', 'purge'] }),
+    /** How the stack's copies have last answered. It is empty if no service spoke HTTP. */
+    answers: define<readonly ServiceAnswer[]>('answers/', { clearOn: ['uninstall', 'purge'] }),
     /** Counts the drills that restored a sample of `backup.bulk`, and so selects the next sample. */
     drillRounds: define<number>('drill-round/', { clearOn: ['uninstall', 'purge'] }),
     lastDrills: define<LastDrill>('last-drill/'),

@@ -49,7 +49,7 @@ export async function deployShop(files = FILES, stacks = ['pg', 'api']) {
   return { world, archiveIds };
 }
 
-const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|rehearsals|memory|salt)\b/;
+const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|rehearsals|answers|memory|salt)\b/;
 /** Captures the engine, vault, folders and stored state, except for drill results. */
 export function captureState(world: RestoreWorld) {
   const { engine } = world.sim.world;

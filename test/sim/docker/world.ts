@@ -1,10 +1,12 @@
 // Lets tests script images, drift, outages, faults and crashes on a simulated engine, and inspect the calls made to it.
+
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Resources } from '../../../src/core/state/desired.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { ContainerEngine, LogLine } from '../../../src/ports/container-engine.ts';
+import type { PageRequest, PageResponse } from '../../../src/ports/port-relay.ts';
 import type { Swarm } from '../../../src/ports/swarm.ts';
 import { SimSwarm } from '../swarm.ts';
 import type { Behaviour } from './behaviour.ts';
@@ -71,6 +73,10 @@ export class SimWorld {
   readonly registry = new Map<string, string>();
   /** Every image that was ever published, which stays available by its digest. */
   readonly published = new Set<string>();
+  /** Scripts the ports on which a running container listens, and their responses. */
+  serve: (container: SimContainer) => Readonly<Record<number, (page: PageRequest) => PageResponse>> = () => ({});
+  /** The pages that containers were asked for. */
+  readonly requests: { readonly project: string; readonly port: number; readonly url: string }[] = [];
   /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */
   execResult: (container: SimContainer, command: readonly string[]) => SimExecResult | undefined = () => undefined;
   readonly #injectedFailures: InjectedFailure[] = [];

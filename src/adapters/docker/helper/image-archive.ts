@@ -12,7 +12,7 @@ export const HELPER_PROGRAMS = [
   ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'sleep', 'stat', 'sync', 'test', 'timeout'],
 ] as const;
 
-/** Only the port forwarding of `windlass backups open` needs bash, so a controller without it still gets an image. */
+/** Only the relay to a container's ports needs bash, so a controller without it still gets an image. */
 const OPTIONAL_PROGRAMS = ['bash'] as const;
 
 /** These programs must be GNU's. The others may also come from uutils, the Rust rewrite of coreutils. */

@@ -1,15 +1,18 @@
 // Relays TCP connections over the Engine API, through a helper container in the network namespace of their target. The
 // helper listens on no port, so the target cannot use it. It removes itself when its connection to this process closes.
+
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { type Duplex, Writable } from 'node:stream';
+import { type Duplex, Readable, Writable } from 'node:stream';
 import { Fault, getErrorMessage, ignoreFault } from '../../../core/fault.ts';
 import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
 import type { ApiClient } from '../api/client.ts';
 import { createExec } from '../exec.ts';
 import { connectTerminal } from '../jobs/terminal.ts';
 import type { HelperImage } from './helper-image.ts';
+import { requestPage } from './page-request.ts';
+import { parseListeningPorts } from './socket-table.ts';
 import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './temporary-container.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -25,16 +28,27 @@ const NOBODY = '65534:65534';
 
 /**
  * The bash script that relays one connection. Its arguments are a port and the addresses to try, and it writes to
- * standard error only if no address accepts. bash cannot close one direction of a socket, so the server gets some time
+ * standard error only once an address has accepted. bash cannot close one direction of a socket, so the server gets some time
  * to answer after the client has finished.
  */
 const RELAY_SCRIPT = `port=$1; shift
 for address; do
   { exec 3<>"/dev/tcp/$address/$port"; } 2>/dev/null || continue
+  echo connected >&2
   { cat; kill -0 $$ && sleep 10 && kill $$; } <&0 >&3 2>/dev/null &
   exec cat <&3 2>/dev/null
+done`;
+
+/** The kernel lists the listeners first, so the open connections of a busy server can be cut off. */
+const MAX_TABLE_ROWS = 500;
+const MAX_TABLE_LENGTH = 256 * 1024;
+const TABLE_TIMEOUT_MS = 30_000;
+const END_OF_TABLES = 'end';
+/** Prints the start of the socket tables. There is no table for IPv6 if the kernel has it turned off. */
+const TABLES_SCRIPT = `for table in /proc/net/tcp /proc/net/tcp6; do
+  [ -e $table ] && mapfile -n ${MAX_TABLE_ROWS} rows <$table && printf %s "\${rows[@]}"
 done
-echo refused >&2`;
+echo ${END_OF_TABLES}`;
 
 interface Inspected {
   readonly State: { readonly Running: boolean; readonly StartedAt: string };
@@ -87,9 +101,7 @@ async function inspectRunning(client: ApiClient, id: string, signal: AbortSignal
  * Lists the addresses at which to try the target. The container's own addresses come before loopback, as for a
  * published port: some servers listen only there, and PostgreSQL asks for no password on loopback.
  */
-async function listAddresses(client: ApiClient, target: Inspected, signal: AbortSignal): Promise<readonly string[]> {
-  const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
-  const { Networks } = (parent ? await inspectRunning(client, parent, signal) : target).NetworkSettings;
+function listAddresses({ NetworkSettings: { Networks } }: Inspected): readonly string[] {
   return [...Object.values(Networks ?? {}).flatMap(({ IPAddress }) => IPAddress || []), LOOPBACK];
 }
 
@@ -99,7 +111,10 @@ async function openRelay(
   signal: AbortSignal,
 ): Promise<ContainerRelay> {
   const target = await inspectRunning(client, containerId, signal);
-  const addresses = await listAddresses(client, target, signal);
+  const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
+  const namespaceOwner = parent ? await inspectRunning(client, parent, signal) : target;
+  const addresses = listAddresses(namespaceOwner);
+  const isOnHost = Object.hasOwn(namespaceOwner.NetworkSettings.Networks ?? {}, 'host');
   const name = `windlass-relay-${randomUUID()}`;
   const path = `/containers/${name}`;
   const closed = new AbortController();
@@ -126,15 +141,50 @@ async function openRelay(
       `${image.isConfigured ? 'it' : "the controller's host"} has no \`bash\`, which relays ports`,
     );
   }
+  const connect = (port: number, connection: Duplex, onConnected?: () => void): Promise<boolean> =>
+    relayConnection(client, name, [String(port), ...addresses], connection, lifetime, onConnected);
   return {
+    listPorts: async () => (isOnHost ? [] : parseListeningPorts(await readSocketTables(client, name, lifetime))),
+    request: (page, signal) => requestPage((...args) => connect(page.port, ...args), page, signal),
     async isUsable() {
       // A restarted container has a new network namespace.
       const current = await inspectRunning(client, containerId, lifetime).catch(ignoreFault);
       return current?.State.StartedAt === target.State.StartedAt;
     },
-    connect: (port, connection) => relayConnection(client, name, [String(port), ...addresses], connection, lifetime),
+    connect,
     close,
   };
+}
+
+async function startScript(client: ApiClient, helper: string, script: string, args: readonly string[] = []) {
+  const command = ['bash', '-c', script, 'relay', ...args];
+  const id = await createExec(client, helper, {
+    command,
+    user: '',
+    environment: [],
+    privileged: false,
+    hasInput: true,
+  });
+  const socket = await client.hijack({ method: 'POST', path: `/exec/${id}/start`, body: { Tty: false } });
+  return { path: `/exec/${id}`, socket };
+}
+
+async function readSocketTables(client: ApiClient, helper: string, lifetime: AbortSignal): Promise<string> {
+  const { path, socket } = await startScript(client, helper, TABLES_SCRIPT);
+  let text = '';
+  const output = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      if (text.length < MAX_TABLE_LENGTH) text += chunk.toString('latin1');
+      done();
+    },
+  });
+  const terminal = { stdin: new Readable({ read() {} }), stdout: output, stderr: output };
+  const signal = AbortSignal.any([lifetime, AbortSignal.timeout(TABLE_TIMEOUT_MS)]);
+  // Whatever has cut the output short, its last line is then missing.
+  await connectTerminal(client, path, socket, terminal, signal).catch(() => {});
+  socket.destroy();
+  if (!text.endsWith(`${END_OF_TABLES}\n`)) throw new Fault('ENGINE_REFUSED', "cannot list the container's ports");
+  return text;
 }
 
 async function relayConnection(
@@ -143,35 +193,29 @@ async function relayConnection(
   args: readonly string[],
   connection: Duplex,
   lifetime: AbortSignal,
+  onConnected?: () => void,
 ): Promise<boolean> {
-  const command = ['bash', '-c', RELAY_SCRIPT, 'relay', ...args];
-  const id = await createExec(client, helper, {
-    command,
-    user: '',
-    environment: [],
-    privileged: false,
-    hasInput: true,
-  });
+  const { path, socket } = await startScript(client, helper, RELAY_SCRIPT, args);
   const gone = new AbortController();
   const signal = AbortSignal.any([lifetime, gone.signal]);
-  const socket = await client.hijack({ method: 'POST', path: `/exec/${id}/start`, body: { Tty: false } });
   if (connection.destroyed) gone.abort();
   connection.once('close', () => gone.abort());
-  let isRefused = false;
+  let isConnected = false;
   const stderr = new Writable({
     write(_chunk, _encoding, done) {
-      isRefused = true;
+      if (!isConnected) onConnected?.();
+      isConnected = true;
       done();
     },
   });
   try {
-    await connectTerminal(client, `/exec/${id}`, socket, { stdin: connection, stdout: connection, stderr }, signal);
+    await connectTerminal(client, path, socket, { stdin: connection, stdout: connection, stderr }, signal);
   } catch (error) {
     if (!connection.destroyed) throw error;
   } finally {
     socket.destroy();
   }
-  return !isRefused;
+  return isConnected || connection.destroyed;
 }
 
 function buildCreateRequest(image: string, containerId: string, owner: string): unknown {

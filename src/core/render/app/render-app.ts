@@ -159,6 +159,7 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
   collector.services(appFile, Object.keys(spec.ports ?? {}), names, '`ports`');
   collector.services(stack.place, Object.keys(stack.ports), names, '`ports`');
   collector.services(stack.place, Object.keys(stack.replicas), names, '`replicas`');
+  collector.services(stack.place, Object.keys(stack.ask ?? {}), names, '`ask`');
   const backup = readAppBackup(app);
   if (backup?.value)
     for (const error of checkBackupReferences(backup.value, { jobs: null, services: names }, backup.place))

@@ -1,6 +1,7 @@
 // Resolves and checks the settings that app stacks and plain Compose stacks share.
 
 import { createHash } from 'node:crypto';
+import { isHostName } from '../../ask/settings.ts';
 import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
 import type { Schedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
@@ -102,6 +103,15 @@ export function checkSettings(
     diagnostics.push(
       ...checkBackupReferences(doc.backup, { jobs, services: null }, (path) => checked.place(['backup', ...path])),
     );
+  for (const [service, setting] of Object.entries(doc.ask ?? {}))
+    if (typeof setting === 'object' && setting.host !== undefined && !isHostName(setting.host))
+      diagnostics.push({
+        severity: 'error',
+        code: 'SPEC_INVALID',
+        summary: `wrong value for \`ask.${service}.host\``,
+        detail: `expected a host name or an address, with an optional port up to 65535; found ${setting.host}`,
+        place: checked.place(['ask', service, 'host']),
+      });
   if (doc.suspend?.until !== undefined && Number.isNaN(Date.parse(doc.suspend.until)))
     diagnostics.push({
       severity: 'error',

@@ -4,6 +4,7 @@ import type { Step } from '../../../engine/step.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
 import { watchServices } from '../watch-services.ts';
+import { askAfterUpdate } from './ask.ts';
 import { checkDatabases } from './check-databases.ts';
 import { converge } from './converge.ts';
 import { buildImages, pullImages } from './images.ts';
@@ -36,6 +37,7 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     watchServices(run, converge(run, convergeMs)),
     watchServices(run, settle(run, getTimeout)),
     watchServices(run, createHooksStep(run, 'after')),
+    watchServices(run, abortWhenSuperseded(run, askAfterUpdate(run, getTimeout))),
     record(run),
   ];
 }

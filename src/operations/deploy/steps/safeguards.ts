@@ -1,5 +1,6 @@
 // The deploy steps that rehearse an update and back the stack up before it.
 
+import type { ComparedAnswer } from '../../../core/ask/evidence.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
@@ -15,6 +16,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { assertNotCancelled } from '../cancelled-rehearsal.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
+import { askBeforeUpdate } from './ask.ts';
 
 const rehearsedKey = planKey<true>('rehearsed');
 const backupWaivedKey = planKey<true>('backup-waived');
@@ -53,6 +55,7 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
+      let answers: readonly ComparedAnswer[] = [];
       await withRehearsalTurn(run, payload.stack, { signal: stop, note }, async (signal, turn) => {
         const result = await rehearseUpdate(evaluated, {
           signal,
@@ -67,7 +70,9 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
         if (fault && !goesOn) throw fault;
         const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
         note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
+        answers = result.evidence?.answers ?? [];
       });
+      await askBeforeUpdate(run, evaluated, answers, { signal: stop, note });
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };

@@ -4,6 +4,7 @@
 import { rankArchives } from '../../../core/archive/last-state.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
+import type { Evidence } from '../../../core/ask/evidence.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { isCircumstance } from '../../../core/status/circumstance.ts';
@@ -14,6 +15,7 @@ import type { LastDrill } from '../../../state/records/drill.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { findUnfinishedRevision } from '../../archive/unfinished-deploy.ts';
 import { clearVerification } from '../../archive/verification-records.ts';
+import { listHealthchecks } from '../../ask/first-answers.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
@@ -22,6 +24,7 @@ import { withStackRun } from '../../guards/with-stack-run.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { describeLostMetadata } from '../lost-metadata.ts';
 import { explainArchivedHooks } from './archived-hooks.ts';
+import { askRestoredCopy } from './ask-copy.ts';
 import { type BulkData, describeSample, mentionBulkData, withBulkData } from './bulk-data.ts';
 import {
   archiveStatelessNeighbours,
@@ -78,6 +81,7 @@ async function runDrill(
   const { id } = run.start({ operation: 'drill', trigger, revision, digest: '', hooks: [] });
   let archive = '';
   let bulk: readonly BulkData[] = [];
+  let evidence: Evidence | undefined;
   try {
     const neighbours = await findNeighbours(ctx, stack, signal);
     await archiveStatelessNeighbours(ctx, neighbours, signal);
@@ -90,7 +94,8 @@ async function runDrill(
       (name) => findRecoveryArchive(deps, name),
     );
     const round = deps.state.stack.drillRounds.get(stack) ?? 0;
-    const members = await withBulkData(deps, listed, (await readCurrentFleet(ctx))?.fleet.stacks, round, signal);
+    const stacks = (await readCurrentFleet(ctx))?.fleet.stacks;
+    const members = await withBulkData(deps, listed, stacks, round, signal);
     bulk = members.flatMap((member) => member.bulk);
     const isolatedCtx = createIsolatedContext(ctx);
     const isolated: string[] = [];
@@ -119,6 +124,11 @@ async function runDrill(
     const hasTests = await testCopy(isolatedCtx, toCopyName(ctx, stack), options, run.addHook).catch(
       async (error: unknown) => Promise.reject(await explainArchivedHooks(ctx, stack, evaluated.stack, error)),
     );
+    const healthchecks = await listHealthchecks(isolatedCtx, evaluated.resolved.desired);
+    const copy = { stack, declared: stacks?.get(stack), isolated: isolatedCtx, restored: evaluated };
+    const asked = await askRestoredCopy(ctx, copy, options);
+    evidence = { hasTests, healthchecks, answers: asked.answers };
+    if (asked.fault) throw asked.fault;
     const health = hasTests
       ? 'restored, and the `test` hooks passed'
       : 'restored and healthy; the stack has no `test` hooks';
@@ -127,6 +137,7 @@ async function runDrill(
       health,
       ...oneShots.explained,
       ...counts,
+      ...asked.gaps,
       ...leftOut.map((name) => `service ${name} cannot run in isolation`),
     ].join('; ');
     const unread = leftOut.filter(
@@ -141,13 +152,20 @@ async function runDrill(
       uncovered.length === 0
         ? { outcome: 'verified', message: summary }
         : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
-    return recordResult(deps, run, { archive, code: '', ...result });
+    return recordResult(deps, run, { archive, code: '', evidence, ...result });
   } catch (error) {
     const fault = asFault(signal.aborted ? signal.reason : error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
     const message = fault.message + (isCircumstance(fault.code) ? '' : mentionBulkData(bulk));
     if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
       runUnfenced(() => run.finish('cancelled', fault.message));
-    else recordResult(deps, run, { archive, outcome: 'failed', code: fault.code, message: deps.redact(message) });
+    else
+      recordResult(deps, run, {
+        archive,
+        outcome: 'failed',
+        code: fault.code,
+        message: deps.redact(message),
+        ...(evidence && { evidence }),
+      });
     // The hook logs of the copy are removed with it, so the command that reads them would fail.
     const { read, ...data } = fault.data;
     throw read === undefined && message === fault.message
@@ -188,7 +206,7 @@ const DRILL_EVENTS = {
 function recordResult(
   deps: Dependencies,
   run: RunRecorder,
-  result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
+  result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message' | 'evidence'>,
 ): LastDrill {
   const { state, clock } = deps;
   const { stack, startedAtMs, revision } = run.record;

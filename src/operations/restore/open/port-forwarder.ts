@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { ForwardedPort } from '../../../core/opened-backup/ports.ts';
 import type { Desired } from '../../../core/state/desired.ts';
-import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
+import type { ContainerRelay, LoopbackListener } from '../../../ports/port-relay.ts';
 import type { OperationContext } from '../../context.ts';
 import { listRunningContainers } from '../../runtime/running-containers.ts';
 
@@ -13,11 +13,6 @@ export interface OpenedPort {
   readonly port: number;
   /** Such as `127.0.0.1:8080`. */
   readonly address: string;
-}
-
-function requireRelay({ deps, node }: OperationContext): PortRelay {
-  if (!deps.relay) throw new Fault('ENGINE_UNSUPPORTED', `node ${node.name} cannot relay ports`);
-  return deps.relay;
 }
 
 export class PortForwarder {
@@ -37,7 +32,7 @@ export class PortForwarder {
   /** Listens on loopback. Incoming connections wait until `start` is called. Throws PORT_TAKEN. */
   async listen({ service, port, localPort }: ForwardedPort): Promise<OpenedPort> {
     let lastProblem: string | null = null;
-    const listener = await requireRelay(this.#ctx).listen(localPort, async (connection) => {
+    const listener = await this.#ctx.deps.relay.listen(localPort, async (connection) => {
       const problem = await this.#forward(service, port, connection);
       // A browser retries many times, and once is enough to say why it fails.
       if (problem !== null && problem !== lastProblem && !this.#closed.signal.aborted)
@@ -100,6 +95,6 @@ export class PortForwarder {
     await stale?.close();
     const [container] = await listRunningContainers(this.#ctx, copy, service, signal);
     if (!container) throw new Fault('NOT_FOUND', `service ${service} has no running container`);
-    return requireRelay(await container.findContext(`runs service ${service}`)).open(container.id, signal);
+    return (await container.findContext(`runs service ${service}`)).deps.relay.open(container.id, signal);
   }
 }

@@ -1,0 +1,111 @@
+// Asks a port for a page, over a relayed connection. The response is outside input, so its size and time are limited.
+import { type IncomingMessage, request } from 'node:http';
+import { isIP } from 'node:net';
+import { type Duplex, duplexPair } from 'node:stream';
+import { connect as connectTls } from 'node:tls';
+import type { PageRequest, PageResponse } from '../../../ports/port-relay.ts';
+
+/** After this long without a response, a second connection tests whether the port speaks HTTP at all. */
+const SUSPICION_MS = 1_000;
+const PROBE_TIMEOUT_MS = 1_500;
+const BODY_TIMEOUT_MS = 1_000;
+const MAX_BYTES = 64 * 1024;
+
+/** Carries the connection to the port, and resolves when the port's side has ended. */
+export type Connect = (connection: Duplex, onConnected: () => void) => Promise<unknown>;
+
+/** Throws the error of `connect`, or the signal's reason. */
+export async function requestPage(connect: Connect, page: PageRequest, signal: AbortSignal): Promise<PageResponse> {
+  const ended = new AbortController();
+  const lifetime = AbortSignal.any([signal, ended.signal]);
+  const result = Promise.withResolvers<PageResponse>();
+  let suspicion: NodeJS.Timeout | undefined;
+  // A slow application looks like a port that waits for another protocol. But its server answers `OPTIONS *` itself.
+  const probe = async (): Promise<void> => {
+    const response = await exchange(connect, { ...page, timeoutMs: PROBE_TIMEOUT_MS }, 'OPTIONS', lifetime);
+    if (typeof response === 'string') result.resolve('silent');
+  };
+  const onConnected = (): void => {
+    if (!page.isHttp && !lifetime.aborted) suspicion = setTimeout(() => probe().catch(result.reject), SUSPICION_MS);
+  };
+  const onResponse = (): void => clearTimeout(suspicion);
+  exchange(connect, page, 'GET', lifetime, { onConnected, onResponse }).then(result.resolve, result.reject);
+  try {
+    return await result.promise;
+  } finally {
+    clearTimeout(suspicion);
+    ended.abort();
+  }
+}
+
+async function exchange(
+  connect: Connect,
+  { url, isTls, timeoutMs }: PageRequest,
+  method: 'GET' | 'OPTIONS',
+  signal: AbortSignal,
+  listeners?: { onConnected(): void; onResponse(): void },
+): Promise<PageResponse> {
+  signal.throwIfAborted();
+  const result = Promise.withResolvers<PageResponse>();
+  const [near, far] = duplexPair();
+  const servername = isIP(url.hostname) || url.hostname.startsWith('[') ? '' : url.hostname;
+  // The certificate is for the public name, or self-signed, and the request carries no secret.
+  const socket = isTls ? connectTls({ socket: near, servername, rejectUnauthorized: false }) : near;
+  for (const stream of [near, far, socket]) stream.on('error', () => {});
+  const onAbort = (): void => result.reject(signal.reason);
+  signal.addEventListener('abort', onAbort);
+  // The limit starts again with the connection, so that a slow engine does not use it up.
+  let timer = setTimeout(() => result.resolve('silent'), timeoutMs + 30_000);
+  const setLimit = (ms: number, response: () => PageResponse): void => {
+    clearTimeout(timer);
+    if (!far.destroyed) timer = setTimeout(() => result.resolve(response()), ms);
+  };
+  let hasResponse = false;
+  const onResponse = (message: IncomingMessage): void => {
+    hasResponse = true;
+    listeners?.onResponse();
+    const { statusCode: status = 0, headers } = message;
+    let html = '';
+    const toResponse = (): PageResponse => ({ status, location: headers.location ?? null, html });
+    message.on('error', () => {}).once('close', () => result.resolve(toResponse()));
+    if (status === 200 && /html/i.test(headers['content-type'] ?? '')) setLimit(BODY_TIMEOUT_MS, toResponse);
+    else result.resolve(toResponse());
+    message.setEncoding('latin1').on('data', (text: string) => {
+      html = (html + text).slice(0, MAX_BYTES);
+      if (html.length === MAX_BYTES) result.resolve(toResponse());
+    });
+  };
+  try {
+    request({
+      method,
+      path: method === 'GET' ? url.pathname + url.search : '*',
+      headers: {
+        Host: url.host,
+        'User-Agent': 'Windlass',
+        Accept: 'text/html,*/*',
+        'Accept-Language': 'en',
+        'X-Forwarded-Proto': url.protocol.slice(0, -1),
+        Connection: 'close',
+      },
+      createConnection: () => socket,
+      maxHeaderSize: MAX_BYTES,
+      // Browsers accept such responses too, and the connection serves no second request.
+      insecureHTTPParser: true,
+    })
+      .on('response', onResponse)
+      .on('error', () => {})
+      .once('close', () => hasResponse || result.resolve('other'))
+      .end();
+    const onConnected = (): void => {
+      if (hasResponse) return;
+      setLimit(timeoutMs, () => 'silent');
+      listeners?.onConnected();
+    };
+    connect(far, onConnected).then(() => far.end().resume(), result.reject);
+    return await result.promise;
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+    for (const stream of [socket, near, far]) stream.destroy();
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,12 @@
+// Reads the ports that listen in a network namespace from the text of /proc/net/tcp and /proc/net/tcp6.
+
+/** The fields are the row's number, the local address and port, the remote ones, and the state. 0A is LISTEN. */
+const LISTENER = /^\s*\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ 0A /gm;
+/** 127.0.0.0/8, the same mapped to IPv6, and ::1. The kernel prints each 32-bit word in little-endian order. */
+const LOOPBACK = /^(?:(?:0{16}FFFF0000)?[0-9A-F]{6}7F|0{24}01000000)$/;
+
+/** Leaves out the listeners on loopback, such as Docker's DNS server. */
+export function parseListeningPorts(table: string): readonly number[] {
+  const listeners = [...table.matchAll(LISTENER)].filter(([, address]) => !LOOPBACK.test(address!));
+  return [...new Set(listeners.map(([, , port]) => Number.parseInt(port!, 16)))].sort((a, b) => a - b);
+}

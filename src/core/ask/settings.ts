@@ -1,0 +1,65 @@
+// Decides which services of a stack are asked for a page, and how.
+import type { ComposeProject, ComposeService } from '../compose/project.ts';
+import { listDatabases } from '../databases/declared.ts';
+import { parseDuration } from '../spec/duration.ts';
+import type { LoadedStack } from '../spec/loaded.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import { readSetting } from '../state/service-fields.ts';
+
+export interface AskedService {
+  readonly name: string;
+  readonly paths: readonly string[];
+  /** The application's public name, or null if it is unknown. */
+  readonly host: string | null;
+  /** How long the service may take to answer. Null unless the stack sets it. */
+  readonly waitMs: number | null;
+}
+
+/** Rejects wildcards, and also what only looks like an address, such as one with a port above 65535. */
+export const isHostName = (text: string): boolean =>
+  /^[a-z0-9_][a-z0-9_.-]{0,252}(?::\d{1,5})?$/i.test(text) && URL.canParse(`https://${text}`);
+
+/** `hosts` are the public names by service, which the stack's settings override. */
+export function listAskedServices(
+  stack: Pick<LoadedStack, 'ask' | 'layout' | 'databases'>,
+  { services, sandbox }: Pick<Desired, 'services' | 'sandbox'>,
+  hosts: Readonly<Record<string, string>> = sandbox?.hosts ?? {},
+): readonly AskedService[] {
+  const settings = new Map(Object.entries(stack.ask ?? {}));
+  const hostByService = new Map(Object.entries(hosts));
+  const databases = listDatabases(stack).map(({ service }) => service);
+  // Services that share a network namespace have the same ports, so a request to one may reach the other.
+  const spared = services.filter(({ name }) => settings.get(name) === false).map(findNamespaceOwner);
+  return services
+    .filter(({ name, oneShot, replicas }) => !oneShot && replicas > 0 && !databases.includes(name))
+    .filter((service) => !spared.includes(findNamespaceOwner(service)))
+    .map(({ name }) => {
+      const setting = settings.get(name);
+      const { paths = ['/'], host, wait } = typeof setting === 'object' ? setting : {};
+      const waitMs = wait === undefined ? null : parseDuration(wait);
+      return { name, paths, host: host ?? hostByService.get(name) ?? null, waitMs };
+    });
+}
+
+const findNamespaceOwner = (service: DesiredService): string =>
+  /^service:(.+)/.exec(readSetting(service, 'network_mode') ?? '')?.[1] ?? service.name;
+
+/** Finds the name under which Traefik, caddy-docker-proxy or nginx-proxy serves each service. */
+export const findPublicHosts = ({ services }: ComposeProject): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    Object.entries(services).flatMap(([name, service]) => {
+      const host = listProxyAddresses(service).find(isHostName);
+      return host ? [[name, host]] : [];
+    }),
+  );
+
+function listProxyAddresses({ labels, deploy, environment }: ComposeService): readonly string[] {
+  const addresses = Object.entries({ ...labels, ...deploy?.labels }).flatMap(([key, value]) => {
+    if (/^traefik\.http\.routers\..+\.rule$/i.test(key))
+      return /(?<![!\w])Host\(\s*[`"]([^`"]+)/i.exec(value)?.[1] ?? [];
+    return /^caddy(?:_\d+)?$/.test(key) ? value.split(/[\s,]+/) : [];
+  });
+  return [...addresses, ...(environment?.['VIRTUAL_HOST']?.split(/[\s,]+/) ?? [])].map(
+    (address) => address.replace(/^https?:\/\//, '').split('/')[0]!,
+  );
+}

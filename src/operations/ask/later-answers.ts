@@ -1,0 +1,96 @@
+// Asks a stack's services again, until they answer as well as they did before or their time is up.
+import { type Comparison, compareAnswers, type ServiceAnswer } from '../../core/ask/compare.ts';
+import { type ComparedAnswer, describeAnswer } from '../../core/ask/evidence.ts';
+import type { AskedService } from '../../core/ask/settings.ts';
+import { Fault } from '../../core/fault.ts';
+import { type AskedStack, type ServiceClient, withClient } from './service-client.ts';
+import { isStarting, Patience } from './waiting.ts';
+
+/** An error such as 500 rarely ends by itself, but may while the application's database is starting. */
+const ERROR_WAIT_MS = 60_000;
+
+export interface LaterQuestion {
+  readonly before: readonly ServiceAnswer[];
+  /** Set for a live stack, which is asked only on the ports of these answers of its copy. */
+  readonly ofCopy?: readonly ServiceAnswer[];
+  /** The deploy's timeout. It is the wait for a service that seems to be starting or migrating. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly note?: ((line: string) => void) | undefined;
+}
+
+export interface LaterAnswers {
+  /** After a failure, it lacks the services that were still being waited for. */
+  readonly answers: readonly ComparedAnswer[];
+  /** By service, why it could not be asked. */
+  readonly obstacles: ReadonlyMap<string, string>;
+}
+
+export async function compareLaterAnswers(
+  stack: AskedStack,
+  services: readonly AskedService[],
+  question: LaterQuestion,
+): Promise<LaterAnswers> {
+  const failed = new AbortController();
+  const signal = AbortSignal.any([question.signal, failed.signal]);
+  const obstacles = new Map<string, string>();
+  const answers = await Promise.all(
+    services.map((service) =>
+      withClient(stack, service, signal, async (client) => {
+        try {
+          const compared = await askUntilGood(stack, client, service, { ...question, signal });
+          if (compared.some(hasFailed)) failed.abort();
+          return compared;
+        } catch (error) {
+          if (signal.aborted) return [];
+          if (!(error instanceof Fault)) throw error;
+          obstacles.set(service.name, stack.ctx.deps.redact(error.message));
+          return [];
+        }
+      }),
+    ),
+  );
+  question.signal.throwIfAborted();
+  return { answers: answers.flat(), obstacles };
+}
+
+async function askUntilGood(
+  { ctx }: AskedStack,
+  client: ServiceClient,
+  service: AskedService,
+  { ofCopy, timeoutMs, signal, note, ...question }: LaterQuestion,
+): Promise<readonly ComparedAnswer[]> {
+  const patience = new Patience(ctx.deps.clock, signal, () => note?.(`waiting for ${service.name} to answer`));
+  const before = selectAnswers(question.before, service);
+  const known = selectAnswers(ofCopy ?? before, service).map(({ answer }) => answer);
+  const ask = (triesAllPorts: boolean): Promise<Comparison> =>
+    patience.retry(async () => {
+      const unknown = triesAllPorts ? ((await client.listPorts()) ?? []) : [];
+      return compareAnswers(before, await client.ask(known, unknown));
+    });
+  const findLimit = ({ answers, lostPorts }: Comparison): number => {
+    const failures = answers.filter(hasFailed);
+    const isPortAwaited = lostPorts.some((lost) => known.some(({ port }) => port === lost));
+    if (failures.length === 0 && !isPortAwaited) return 0;
+    const mayBeMigrating = !client.hasStopped && failures.some(({ after }) => !after || isStarting(after));
+    return service.waitMs ?? (mayBeMigrating ? timeoutMs : Math.min(timeoutMs, ERROR_WAIT_MS));
+  };
+  // The ports that spoke no HTTP before are tried only if the others disappoint, because a silent one takes seconds.
+  let comparison = await ask(!ofCopy && known.length === 0);
+  while (await patience.wait(findLimit(comparison))) comparison = await ask(!ofCopy);
+  return comparison.answers;
+}
+
+export const selectAnswers = (answers: readonly ServiceAnswer[], { name, paths }: AskedService): ServiceAnswer[] =>
+  answers.filter(({ service, path }) => service === name && paths.includes(path));
+
+const hasFailed = ({ verdict }: ComparedAnswer): boolean => verdict === 'failed';
+
+/** Returns null unless an answer has failed. The message shows both answers, and names the setting. */
+export function findAnswerFault(answers: readonly ComparedAnswer[]): Fault | null {
+  const failures = answers.filter(hasFailed);
+  const service = failures[0]?.service;
+  if (service === undefined) return null;
+  const hint = `if that is harmless, set \`ask.${service}\` in stack.yaml to other \`paths\`, a \`host\`, a longer \`wait\`, or false`;
+  return new Fault('ANSWER_FAILED', [...failures.map(describeAnswer), hint].join('; '), { data: { service } });
+}

@@ -1,0 +1,269 @@
+// Tests on the simulator how rehearsals, gated updates and drills judge the answers of an application.
+import { describe, expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
+import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
+import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { compose, SlowWorkFleet, stack } from '../../controller/slow-work-fleet.ts';
+import { never } from '../../sim/restore-world.ts';
+
+const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
+const GATE = 'hooks: { pre_update: [{ rehearse: true }] }';
+const MINUTE_MS = 60_000;
+
+const page =
+  (status, html = '') =>
+  () => ({ status, location: null, html });
+const redirect =
+  (location, then) =>
+  ({ url }) =>
+    url.pathname === '/' ? { status: 302, location, html: '' } : then();
+const OK = { 80: page(200) };
+
+/** Deploys version 2. `serve` gives the ports of `web`, by the container's version and age, and whether it is a copy. */
+async function deploy(serve, settings = '') {
+  const fleet = await SlowWorkFleet.deploy(settings);
+  const { world, clock } = fleet.sim;
+  world.serve = ({ name, spec, startedAtMs }) => {
+    if (name.includes('-db-')) return { 6379: () => 'other' };
+    const version = Number(/VERSION\W+(\d)/.exec(JSON.stringify(spec.settings))[1]);
+    return serve({ version, isCopy: name.includes('-drill'), ageMs: clock.nowMs() - startedAtMs });
+  };
+  return fleet;
+}
+
+function rehearseRelease(fleet) {
+  const subject = createSubject(fleet.world.ctx, stack, fleet.release(3));
+  return fleet.sim.run(rehearse(fleet.world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+}
+
+const rehearseChange = async (before, after, settings = '') => {
+  const pick = ({ version, ageMs }) => {
+    const ports = version < 3 ? before : after;
+    return typeof ports === 'function' ? ports(ageMs) : ports;
+  };
+  const fleet = await deploy(pick, settings);
+  return { fleet, result: await rehearseRelease(fleet) };
+};
+
+const listLiveRequests = (fleet) => fleet.sim.world.requests.filter(({ project }) => project === stack);
+const listVerdicts = ({ evidence }) => evidence.answers.map(({ verdict }) => verdict);
+
+describe('a rehearsal', () => {
+  it.each([
+    ['a server error', OK, { 80: page(500) }],
+    ['silence', OK, { 80: () => 'silent' }],
+    ['no listener', OK, {}],
+    ['an error behind a redirect', OK, { 80: redirect('/login', page(500)) }],
+    ['an installer', OK, { 80: redirect('/wp-admin/install.php', page(200)) }],
+    ['an error beside a metrics port', { ...OK, 9090: page(200) }, { 80: page(500), 9090: page(200) }],
+    ['an error on a new port', OK, { 8080: page(500) }],
+  ])('fails if a good answer turns into %s', async (_what, before, after) => {
+    const { fleet, result } = await rehearseChange(before, after, 'timeout: 90s');
+    expect(result).toMatchObject({ outcome: 'failed', step: 'ask', code: 'ANSWER_FAILED' });
+    expect(result.evidence.answers[0]).toMatchObject({ service: 'web', before: { status: 200 }, verdict: 'failed' });
+    expect(result.message).toContain('`ask.web`');
+    expect(listLiveRequests(fleet)).toEqual([]);
+  });
+
+  it.each([
+    ['the same answer', OK, OK, ['same']],
+    ['a new sign-in page', OK, { 80: redirect('/login', page(401)) }, ['changed']],
+    ['a sign-in at another site', OK, { 80: redirect('https://sso.example.com/setup', page(500)) }, ['changed']],
+    ['another port', OK, { 8080: page(200) }, ['changed']],
+    ['a closed metrics port', { ...OK, 9090: page(200) }, OK, ['same', 'changed']],
+    ['a slow start', OK, (ageMs) => (ageMs > 3 * MINUTE_MS ? OK : {}), ['same']],
+    ['a long migration', OK, (ageMs) => ({ 80: page(ageMs > 3 * MINUTE_MS ? 200 : 503) }), ['same']],
+    ['errors while the database starts', OK, (ageMs) => ({ 80: page(ageMs > 40_000 ? 200 : 500) }), ['same']],
+    ['a service that needs the internet', { 80: page(502) }, { 80: page(500) }, ['unproven']],
+    ['a repair', { 80: page(500) }, OK, ['new']],
+    ['a service without HTTP', { 22: () => 'other', 25: () => 'silent' }, {}, []],
+  ])('passes %s', async (_what, before, after, verdicts) => {
+    const { result } = await rehearseChange(before, after);
+    expect(result.outcome).toBe('passed');
+    expect(listVerdicts(result)).toEqual(verdicts);
+  });
+
+  it('takes no longer for good answers or for a service that does not listen', async () => {
+    const { result: asked } = await rehearseChange(OK, OK);
+    const { result: mute } = await rehearseChange({}, {});
+    const { result: spared } = await rehearseChange(OK, OK, 'ask: { web: false, db: false }');
+    expect(asked.durationMs).toBe(spared.durationMs);
+    expect(mute.durationMs).toBe(spared.durationMs);
+    expect(asked.evidence).toMatchObject({ hasTests: false, healthchecks: ['web'] });
+  });
+
+  it('waits for the old version to listen where the live service does', async () => {
+    const fleet = await deploy(({ version, isCopy, ageMs }) =>
+      isCopy && ageMs < MINUTE_MS ? { 22: () => 'other' } : { 22: () => 'other', 80: page(version < 3 ? 200 : 500) },
+    );
+    expect(await rehearseRelease(fleet)).toMatchObject({ outcome: 'failed', code: 'ANSWER_FAILED' });
+    expect(listLiveRequests(fleet)).toEqual([]);
+  });
+
+  it('tries TLS on a port that refuses a plain request', async () => {
+    const secure = (status) => ({ 443: ({ isTls }) => page(isTls ? status : 400)() });
+    const { result } = await rehearseChange(secure(200), secure(500));
+    expect(result.evidence.answers).toMatchObject([{ before: { status: 200, isTls: true }, verdict: 'failed' }]);
+  });
+
+  it('keeps neither a query nor a page', async () => {
+    const { fleet, result } = await rehearseChange(OK, {
+      80: redirect('/in;id=private?key=private', page(200, 'private')),
+    });
+    expect(result.evidence.answers[0].after).toEqual({ port: 80, status: 200, path: '/in' });
+    expect(JSON.stringify([...fleet.sim.deps.store.values('')])).not.toContain('private"');
+  });
+
+  it("asks for the stack's paths under its host name, and fails if such a page is gone", async () => {
+    const settings = 'ask: { web: { paths: [/wiki/Home], host: wiki.example.com, wait: 5s } }';
+    const { fleet, result } = await rehearseChange(OK, { 80: page(404) }, settings);
+    expect(result.outcome).toBe('failed');
+    expect(result.durationMs).toBeLessThan(MINUTE_MS);
+    const urls = fleet.sim.world.requests.filter(({ port }) => port === 80).map(({ url }) => url);
+    expect(new Set(urls)).toEqual(new Set(['https://wiki.example.com/wiki/Home']));
+  });
+
+  it('sends nothing to a service for which it is turned off', async () => {
+    const { fleet, result } = await rehearseChange(OK, { 80: page(500) }, 'ask: { web: false }');
+    expect(result.outcome).toBe('passed');
+    expect(fleet.sim.world.requests.filter(({ port }) => port === 80)).toEqual([]);
+  });
+
+  it('says so if it cannot ask, and holds nothing for that', async () => {
+    const fleet = await deploy(() => OK);
+    vi.spyOn(fleet.sim.deps.relay, 'open').mockRejectedValue(new Fault('HELPER_IMAGE_UNAVAILABLE', 'no bash'));
+    const result = await rehearseRelease(fleet);
+    expect(result).toMatchObject({ outcome: 'passed', evidence: { answers: [] } });
+    expect(result.notExercised).toContain('service web was not asked for a page: no bash');
+  });
+
+  it('is inconclusive if only the new version cannot be asked', async () => {
+    const fleet = await deploy(({ version }) => {
+      if (version === 3) throw new Fault('ENGINE_REFUSED', 'no exec');
+      return OK;
+    });
+    expect(await rehearseRelease(fleet)).toMatchObject({ outcome: 'inconclusive', step: 'ask' });
+  });
+});
+
+describe('the live stack', () => {
+  /** Version 3 works only on the copy. */
+  const breaksLive = ({ version, isCopy }) => ({ 22: () => 'other', 80: page(version === 3 && !isCopy ? 500 : 200) });
+
+  async function failRelease(settings = '', serve = breaksLive) {
+    const fleet = await deploy(serve, `${GATE}\n${settings}`);
+    await fleet.startController();
+    fleet.release(3);
+    await fleet.until(() => fleet.listRuns('deploy')[0].outcome === 'failed');
+    return fleet;
+  }
+
+  it('gets no request without a gate', async () => {
+    const fleet = await deploy(breaksLive);
+    await fleet.startController();
+    fleet.release(3);
+    await fleet.until(() => fleet.runs(3));
+    expect(fleet.sim.world.requests).toEqual([]);
+  });
+
+  it('is asked once before and once after a good update, and only where the copy spoke HTTP', async () => {
+    const fleet = await deploy(() => ({ ...OK, 22: () => 'other' }), GATE);
+    await fleet.startController();
+    fleet.release(3);
+    await fleet.until(() => fleet.runs(3));
+    expect(listLiveRequests(fleet).map(({ port }) => port)).toEqual([80, 80]);
+  });
+
+  it('fails the deploy, also at each retry, until a fix arrives', async () => {
+    const fleet = await failRelease();
+    await fleet.until(() => fleet.status.reason === 'Unhealthy');
+    expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
+    expect(await fleet.within(4 * MINUTE_MS, () => fleet.runs(3))).toBe(false);
+    expect(fleet.listRuns('deploy').filter(({ outcome }) => outcome === 'failed').length).toBeGreaterThan(1);
+    fleet.release(4);
+    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+    expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
+  });
+
+  it('does not accept a second broken version because the first one answers as badly', async () => {
+    const fleet = await failRelease('', ({ version, isCopy }) => ({ 80: page(version > 2 && !isCopy ? 500 : 200) }));
+    const commit = fleet.release(4);
+    await fleet.until(() =>
+      fleet.listRuns('deploy').some((run) => run.revision === commit && run.outcome === 'failed'),
+    );
+    fleet.release(2);
+    expect(await fleet.within(30_000, () => fleet.runs(2))).toBe(true);
+  });
+
+  it('rolls back, and tries again once the stack turns the question off', async () => {
+    const fleet = await failRelease('onFailure: rollback');
+    await fleet.until(() => fleet.runs(2));
+    fleet.sim.source.push({ 'shop/stack.yaml': `${HEAD}${GATE}\nonFailure: rollback\nask: { web: false }\n` });
+    await fleet.until(() => fleet.runs(3));
+  });
+
+  it('lets a fix end the wait for an answer', async () => {
+    const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
+    await fleet.startController();
+    fleet.release(3);
+    await fleet.until(() => listLiveRequests(fleet).length > 3);
+    fleet.release(4);
+    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+  });
+
+  it('takes an update that is no worse than the version before it', async () => {
+    const fleet = await deploy(({ isCopy }) => ({ 80: page(isCopy ? 200 : 500) }), GATE);
+    await fleet.startController();
+    fleet.release(3);
+    expect(await fleet.within(30_000, () => fleet.runs(3))).toBe(true);
+  });
+});
+
+describe('a drill', () => {
+  async function prepare(first) {
+    const ports = { copy: first, live: OK };
+    const fleet = await deploy(({ isCopy }) => (isCopy ? ports.copy : ports.live), 'timeout: 90s');
+    const run = () => fleet.sim.run(drill(fleet.world.ctx, stack, { signal: never }));
+    return { fleet, ports, run };
+  }
+
+  it.each([
+    ['an error', { 80: page(500) }],
+    ['an installer', { 80: redirect('/install.php', page(200)) }],
+    ['silence', {}],
+  ])('fails on %s where an earlier copy answered well, until one does again', async (_what, broken) => {
+    const { fleet, ports, run } = await prepare(OK);
+    expect(listVerdicts(await run())).toEqual(['new']);
+    ports.copy = broken;
+    await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
+    await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
+    expect(listVerdicts(fleet.sim.deps.state.stack.lastDrills.get(stack))).toEqual(['failed']);
+    ports.copy = OK;
+    expect(listVerdicts(await run())).toEqual(['same']);
+    expect(listLiveRequests(fleet)).toEqual([]);
+  });
+
+  it("compares with a rehearsal's copy too, and obeys the settings in git", async () => {
+    const { fleet, ports, run } = await prepare(OK);
+    await rehearseRelease(fleet);
+    ports.copy = { 80: page(500) };
+    await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
+    fleet.sim.source.push({ 'shop/compose.yaml': compose(2), 'shop/stack.yaml': `${HEAD}ask: { web: false }\n` });
+    await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+    expect(await run()).toMatchObject({ outcome: 'verified' });
+  });
+
+  it('passes an application that has never worked in isolation', async () => {
+    const { run } = await prepare({ 80: page(500) });
+    await run();
+    expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [{ verdict: 'unproven' }] } });
+  });
+
+  it('passes if the live service has closed its port too', async () => {
+    const { ports, run } = await prepare(OK);
+    await run();
+    Object.assign(ports, { copy: {}, live: {} });
+    expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [] } });
+  });
+});
