@@ -45,8 +45,9 @@ export const isGoodAnswer = ({ verdict }: ComparedAnswer): boolean => verdict !=
 /** Such as "web:80 answered 200, as before". */
 export function describeAnswer({ service, path, before, after, verdict }: ComparedAnswer): string {
   const request = path === '/' ? '' : ` for ${path}`;
+  const asked = URL.parse(path, 'http://localhost')?.pathname;
   const format = (answer: Answer): string =>
-    `${answer.status}${answer.isInstaller ? ' with an installer' : ''}${answer.path === path ? '' : ` at ${answer.path}`}`;
+    `${answer.status}${answer.isInstaller ? ' with an installer' : ''}${answer.path === asked ? '' : ` at ${answer.path}`}`;
   const now = after
     ? `${service}:${after.port} answered ${format(after)}${request}`
     : `${service} gave no HTTP answer${request}`;

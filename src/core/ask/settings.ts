@@ -27,7 +27,7 @@ export function listAskedServices(
 ): readonly AskedService[] {
   const settings = new Map(Object.entries(stack.ask ?? {}));
   const hostByService = new Map(Object.entries(hosts));
-  const databases = listDatabases(stack).map(({ service }) => service);
+  const databases = listDatabases(stack).flatMap(({ service }) => (settings.has(service) ? [] : service));
   // Services that share a network namespace have the same ports, so a request to one may reach the other.
   const spared = services.filter(({ name }) => settings.get(name) === false).map(findNamespaceOwner);
   return services

@@ -164,8 +164,8 @@ export const Databases = mapOf(
 );
 
 const AskedPath = Type.String({
-  pattern: '^/(?!/)[!"$->@-\\[\\]-~]{0,199}$',
-  description: 'a path such as /health, in ASCII and without a query',
+  pattern: '^/(?!/)[^?#\\\\\\u0000-\\u001f\\u007f]{0,199}$',
+  description: 'a path such as /health, without a query',
 });
 
 const Ask = mapOf(
