@@ -490,3 +490,31 @@ it('compares the free space with one backup, and with all that retention keeps',
     expect((await protect()).store.verdict).toBe(verdict);
   }
 });
+
+describe('the stacks that have no page to ask for', () => {
+  const PAGE = { status: 200, location: null, html: '' };
+  const TEST_HOOK = 'hooks: { test: [{ exec: { service: web, command: ["true"] } }] }';
+
+  it.each([
+    ['no port', [], undefined, true],
+    ['only the port of Redis', [6379], undefined, true],
+    ['a web port', [6379, 8080], undefined, false],
+    ['a web port that it keeps from being asked', [8080], 'ask: { web: false }', true],
+    ['a `test` hook', [], TEST_HOOK, false],
+  ])('are told apart from one with %s, without a request', async (_title, ports, settings, isListed) => {
+    world.sim.world.serve = () => Object.fromEntries(ports.map((port) => [port, () => PAGE]));
+    await deploy(['data:/data'], settings);
+    const report = await protect();
+    expect(report.unasked).toEqual(isListed ? [{ stack: 'shop', healthchecks: [] }] : []);
+    expect(formatProposal(report).includes('shop: only that the containers keep running')).toBe(isListed);
+    expect(world.sim.world.requests).toEqual([]);
+  });
+
+  it('include one whose copy has answered only with an error', async () => {
+    world.sim.world.serve = () => ({ 80: () => PAGE });
+    await deploy(['data:/data']);
+    const answer = { port: 80, status: 502, path: '/' };
+    world.sim.deps.state.stack.answers.put('shop', [{ service: 'web', path: '/', answer }]);
+    expect((await protect()).unasked).toMatchObject([{ stack: 'shop' }]);
+  });
+});

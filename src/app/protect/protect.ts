@@ -23,6 +23,7 @@ import { extendList, type FileSurvey, type Proposal, proposeSettings } from './p
 import { reportStack } from './report-stack.ts';
 import { sharePlaces } from './share-places.ts';
 import { EMPTY_STACK, locateStackFile, requireValid } from './stack-file.ts';
+import { listUnaskedStacks } from './survey-answers.ts';
 import { listResticObstacles } from './survey-restic.ts';
 import {
   CONCURRENCY,
@@ -124,6 +125,10 @@ export async function proposeProtection(
     result: {
       stacks,
       skipped: skipped.sort((a, b) => (a.stack < b.stack ? -1 : 1)),
+      unasked: await listUnaskedStacks(
+        run,
+        stacks.map(({ stack }) => stack),
+      ),
       store: judgeRoom(stacks, (stack) => countArchives(complete, stack), await store.freeBytes().catch(ignoreFault)),
       resticProblem: resticProblem ?? null,
       resticObstacles,

@@ -2,8 +2,9 @@
 import { isAbsolute } from 'node:path';
 import { oneLine } from '../../core/escape-text.ts';
 import { isMap } from '../../core/json.ts';
-import type { FileChange, PlaceReport, ProtectReport } from '../../core/protect/report.ts';
+import type { FileChange, PlaceReport, ProtectReport, UnaskedStack } from '../../core/protect/report.ts';
 import { formatSize } from '../../core/size.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
 import { formatSpace, listStops } from './protect-costs.ts';
 import { formatTable } from './table.ts';
 
@@ -19,6 +20,9 @@ const ACTIONS = {
 
 const EXIT_SAVERS =
   'Known servers such as Redis are stopped if they need it. Any other that saves only on exit needs `quiesce: { SERVICE: stop }`.';
+
+const UNASKED =
+  'These stacks have no page to ask for, so a rehearsal or drill checks little. Add healthchecks or a `test` hook:';
 
 export function formatProposal(report: ProtectReport): string {
   const { stacks, skipped, changes, suggestions } = report;
@@ -40,6 +44,7 @@ export function formatProposal(report: ProtectReport): string {
         ]
       : []),
     formatSection('Rehearsals leave out these large folders, and drills check a sample of them:', bulk),
+    formatSection(UNASKED, report.unasked.map(formatUnasked)),
     formatSection('Changes:', changes.flatMap(formatChange)),
     formatSection(
       'Left to you, because it reduces what is kept:',
@@ -77,6 +82,11 @@ const formatAction = ({ action, isNew, reason, owner }: PlaceReport): string =>
 
 const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : [title, ...lines.map(oneLine)].join('\n  ');
+
+const formatUnasked = ({ stack, healthchecks }: UnaskedStack): string =>
+  healthchecks.length > 0
+    ? `${stack}: only the healthcheck of ${formatNameList(healthchecks)}`
+    : `${stack}: only that the containers keep running`;
 
 function formatChange({ path, settings }: FileChange): readonly string[] {
   if (isAbsolute(path))

@@ -86,10 +86,18 @@ export interface FileChange {
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
+/** A stack without a `test` hook, of which no service can be asked for a page. */
+export interface UnaskedStack {
+  readonly stack: string;
+  /** The services whose healthcheck passes. Without any, a copy shows only that the containers keep running. */
+  readonly healthchecks: readonly string[];
+}
+
 export interface ProtectReport {
   readonly stacks: readonly StackReport[];
   /** The stacks that could not be examined, and whose settings stay as they are. */
   readonly skipped: readonly { readonly stack: string; readonly code: string; readonly message: string }[];
+  readonly unasked: readonly UnaskedStack[];
   readonly store: StoreRoom;
   /** Why restic cannot be used on this host, or null. */
   readonly resticProblem: string | null;

@@ -1,6 +1,8 @@
 // Writes the section on rehearsals in a pull request's comment. It asks for rehearsals if only image versions change,
 // and shows each stack's result. It never shows a result's message, log or gaps, which can quote the stack's data.
-import { code, codeBlock, joinBlocks, table } from '../../core/markdown/markdown.ts';
+import { describeAnswer } from '../../core/ask/evidence.ts';
+import { summarizeEvidence } from '../../core/ask/summary.ts';
+import { code, codeBlock, joinBlocks, table, text } from '../../core/markdown/markdown.ts';
 import { isWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
@@ -216,7 +218,10 @@ function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): 
     state: states.includes('failure') ? 'failure' : states.includes('pending') ? 'pending' : 'success',
     markdown: joinBlocks([
       `### ${description}`,
-      table(['Stack', 'Result', 'Archive age', 'Migrations', 'Update', 'Not exercised'], rows.map(formatRow)),
+      table(
+        ['Stack', 'Result', 'Rests on', 'Archive age', 'Migrations', 'Update', 'Not exercised'],
+        rows.map(formatRow),
+      ),
       finished.length > 0
         ? `The details can quote data, so they stay on the controller: ${finished.join(', ')}.`
         : null,
@@ -232,12 +237,13 @@ function formatSection(rows: readonly Row[], { head, isClosed }: SectionInput): 
 
 function formatRow({ stack, outcome, code: errorCode, result }: Row): readonly string[] {
   const verdict = `${outcome}${result?.step ? ` at ${code(result.step)}` : ''}${errorCode ? ` (${code(errorCode)})` : ''}`;
-  if (!result) return [code(stack), verdict, '', '', '', ''];
+  if (!result) return [code(stack), verdict, '', '', '', '', ''];
   const { archiveAgeMs, migrations, updateMs, downtimeMs, notExercised } = result;
   const migrationMs = migrations.reduce((sum, { durationMs }) => sum + durationMs, 0);
   return [
     code(stack),
     verdict,
+    text(describeEvidence(result)),
     archiveAgeMs === null ? '' : formatArchiveAge(archiveAgeMs),
     migrations.length > 0 ? formatTime(migrationMs) : '',
     updateMs === null
@@ -245,6 +251,14 @@ function formatRow({ stack, outcome, code: errorCode, result }: Row): readonly s
       : `${formatTime(updateMs)}${downtimeMs === undefined ? '' : `, database down for ${formatTime(downtimeMs)}`}`,
     String(notExercised.length),
   ];
+}
+
+/** Of a rehearsal that ended early, only the answers that ended it are known. They hold a status and a path, but no page. */
+function describeEvidence({ evidence, step }: Rehearsal): string {
+  if (!evidence) return '';
+  if (step === null) return summarizeEvidence(evidence);
+  const failed = evidence.answers.filter(({ verdict }) => verdict === 'failed');
+  return failed.map(describeAnswer).join('; ');
 }
 
 const formatTime = (ms: number): string =>

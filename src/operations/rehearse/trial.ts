@@ -3,6 +3,7 @@
 
 import { holdsData } from '../../core/archive/partial.ts';
 import type { Evidence } from '../../core/ask/evidence.ts';
+import { summarizeEvidence } from '../../core/ask/summary.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { findFailedOneShotName } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
@@ -381,9 +382,13 @@ export class Trial {
           'REHEARSAL_INCONCLUSIVE',
         );
       const bulk = this.#members.flatMap(({ bulk = [] }) => bulk.map(({ label }) => label));
-      const limit = bulk.length > 0 ? `, without most files of ${bulk.join(', ')}` : '';
+      const limit = bulk.length > 0 ? ` without most files of ${bulk.join(', ')}` : '';
       if (this.#data === 'present')
-        return { outcome: 'passed', code: '', message: `the update works on a copy of the data${limit}` };
+        return {
+          outcome: 'passed',
+          code: '',
+          message: `on a copy of the data${limit}, ${summarizeEvidence(this.#evidence!)}`,
+        };
       const why =
         this.#data === 'never'
           ? 'the stack has never had any to back up'

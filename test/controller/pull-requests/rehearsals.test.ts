@@ -103,7 +103,9 @@ it('rehearses the merge of a bump once, again after its stack changed, and the g
   const head = t.open({ ...compose('shop', 2), ...compose('blog', 2) });
   await t.start();
   await t.untilStatus(head, /^success.*Rehearsal: 1 stack passed$/);
-  expect(t.written.at(-1)).toMatch(/\| `shop` \| passed \| under an hour \| 2\.\ds \| \d\.\ds \| 1 \|/);
+  expect(t.written.at(-1)).toMatch(
+    /\| `shop` \| passed \| the containers only kept running \| under an hour \| 2\.\ds \| \d\.\ds \| 1 \|/,
+  );
   t.push({ 'README.md': 'unrelated' });
   await t.wait();
   await t.backUp('shop', 'more rows');

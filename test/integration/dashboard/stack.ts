@@ -111,6 +111,7 @@ export function describeStack(ui: Dashboard): void {
         stack: ui.sample.names.db,
         revision: 'a'.repeat(40),
         outcome: 'passed',
+        evidence: { hasTests: false, healthchecks: [], answers: [] },
         step: null,
         log: [],
         archive: 'b'.repeat(64),
@@ -146,7 +147,9 @@ export function describeStack(ui: Dashboard): void {
         /^Passedrehearsalaaaaaaaon a copy.*Archiveb{12}, 3h.*Migration1\.5s, pre_update: job migrateNot exercised/,
       );
       expect(await list.getByRole('button').count()).toBe(0);
-      expect(await page.locator('.stack-facts').textContent()).toContain('Last rehearsalPassedaaaaaaa on a copy');
+      expect(await page.locator('.stack-facts').textContent()).toMatch(
+        /Last rehearsalPassedaaaaaaa on a copy, [^,]+, only kept running/,
+      );
       await ui.checkLayout(page, 'stack-rehearsals');
     });
 

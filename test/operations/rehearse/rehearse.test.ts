@@ -134,7 +134,10 @@ describe('a rehearsal', () => {
     world.sim.source.push(declare({ more: { 'shop/compose.yaml': compose } }));
     const seen = [];
     const note = (line) => line === 'running the test hooks' && seen.push(world.readMount('shop-drill-db-1', '/data'));
-    expect([(await run(world, { note })).message, seen]).toEqual(['the update works on a copy of the data', ['rows']]);
+    expect([(await run(world, { note })).message, seen]).toEqual([
+      'on a copy of the data, the `test` hooks passed',
+      ['rows'],
+    ]);
   });
 
   it('skips requests, and lists them', async () => {

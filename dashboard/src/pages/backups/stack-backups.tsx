@@ -1,12 +1,15 @@
 // One stack's backups: their state, the timeline and the coverage of its mounts. The stack's page embeds this.
+
 import { Stack, Text } from '@mantine/core';
 import { Archive } from 'lucide-react';
 import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
 import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
+import { summarizeEvidence } from '../../../../src/core/ask/summary.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { CopyCommand } from '../../components/copy-command.tsx';
 import { Facts } from '../../components/facts.tsx';
+import { Message } from '../../components/message.tsx';
 import { Moment } from '../../components/moment.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
@@ -128,6 +131,12 @@ function Schedules({
         ['Schedule', formatSchedule(status?.schedule, status?.timezone)],
         ['Next backup', status?.nextMs && <Moment key="next" ms={status.nextMs} />],
         ['Last drill', <LastDrill key="drill" drill={lastDrill} />],
+        [
+          'Drill rests on',
+          lastDrill?.outcome !== 'failed' && lastDrill?.evidence && (
+            <Message key="evidence" text={summarizeEvidence(lastDrill.evidence)} />
+          ),
+        ],
         ['Drill schedule', formatSchedule(drillSchedule, drillTimezone)],
       ]}
     />

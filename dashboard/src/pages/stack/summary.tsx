@@ -3,6 +3,7 @@
 import { Anchor, Button, Paper } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import { nameChecks } from '../../../../src/core/ask/summary.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
 import { useMayAct } from '../../api/queries.ts';
@@ -229,6 +230,9 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
                   <CommitId id={lastRehearsal.revision} /> on a copy
                 </Anchor>
                 , <RelativeTime ms={lastRehearsal.atMs} />
+                {lastRehearsal.outcome === 'passed' &&
+                  lastRehearsal.evidence &&
+                  `, ${nameChecks(lastRehearsal.evidence)}`}
               </>
             }
           >

@@ -1,6 +1,7 @@
 // The deploy steps that rehearse an update and back the stack up before it.
 
 import type { ComparedAnswer } from '../../../core/ask/evidence.ts';
+import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
@@ -68,14 +69,18 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
         const fault = judge(result);
         const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
         if (fault && !goesOn) throw fault;
-        const summary = result.neverHadData ? 'passed: the stack has never had data' : summarizeRehearsal(result);
-        note(fault ? `warning: ${fault.message}` : `rehearsal ${summary}`);
         answers = result.evidence?.answers ?? [];
+        note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizePass(result)}`);
       });
       await askBeforeUpdate(run, evaluated, answers, { signal: stop, note });
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };
+}
+
+function summarizePass(result: Rehearsal): string {
+  if (!result.neverHadData) return summarizeRehearsal(result);
+  return `passed: the stack has never had data${result.evidence ? `; ${summarizeEvidence(result.evidence)}` : ''}`;
 }
 
 /** Returns the error that keeps the update from the live stack, or null. */

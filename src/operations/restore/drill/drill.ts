@@ -5,6 +5,7 @@ import { rankArchives } from '../../../core/archive/last-state.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import type { Evidence } from '../../../core/ask/evidence.ts';
+import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { isCircumstance } from '../../../core/status/circumstance.ts';
@@ -129,12 +130,9 @@ async function runDrill(
     const asked = await askRestoredCopy(ctx, copy, options);
     evidence = { hasTests, healthchecks, answers: asked.answers };
     if (asked.fault) throw asked.fault;
-    const health = hasTests
-      ? 'restored, and the `test` hooks passed'
-      : 'restored and healthy; the stack has no `test` hooks';
     const oneShots = reviewFailedOneShots(deps, toCopyName(ctx, stack), manifest);
     const summary = [
-      health,
+      `restored, and ${summarizeEvidence(evidence)}`,
       ...oneShots.explained,
       ...counts,
       ...asked.gaps,
