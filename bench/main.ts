@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { benchAsk } from './ask.ts';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchCommands } from './commands.ts';
 import { benchCommit } from './commit.ts';
@@ -71,6 +72,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   'small-files': () => benchSmallFiles(),
   restore: () => benchRestore(),
   rehearse: () => benchRehearse(),
+  ask: () => benchAsk(),
   databases: () => benchDatabases(),
   'tracked-files': () => benchTrackedFiles(),
   'backup-downtime': () => benchBackupDowntime(),

@@ -3,19 +3,10 @@
 import { execFileSync } from 'node:child_process';
 import { beforeAll, expect, it } from 'vitest';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
-import { ensureImage, type ImageRecipe } from '../integration/app-images/debian-image.ts';
+import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
+import { TRAEFIK_IMAGE } from '../integration/app-images/traefik-image.ts';
 import { PROTECTED } from '../protect.ts';
-import { findServerProgram } from '../servers.ts';
-
-const TRAEFIK_IMAGE: ImageRecipe = {
-  tag: 'windlass-test-apps/traefik:1',
-  packages: ['libc6', 'libc-bin'],
-  user: { name: 'traefik', id: 1000, home: '/data', folders: ['/data'] },
-  files: {},
-  programs: { '/usr/local/bin/traefik': () => findServerProgram('traefik').path },
-  instructions: ['USER traefik', 'ENTRYPOINT ["traefik"]'],
-};
 
 const ROUTES = 'http: { routers: { saved: { rule: "Path(`/saved`)", service: ping@internal } } }';
 const GITEA_API = 'http://dora:a-test-password@127.0.0.1:3000/api/v1';

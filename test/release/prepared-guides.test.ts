@@ -52,6 +52,24 @@ it.concurrent('Use a bundled app', PATIENTLY, async (context) => {
   expect(JSON.parse(await run(`curl -fsS -u "${login}" 127.0.0.1:3000/api/v1/user`))).toMatchObject({ is_admin: true });
 });
 
+it.concurrent('Catch a bad update', PATIENTLY, async (context) => {
+  await ensureImage(GITEA_IMAGE);
+  const { terminal, follow, run } = await startTrial(context);
+  terminal.substitute('forge', `${terminal.prefix}forge`);
+  terminal.substitute('gitea/gitea:1.25-rootless', GITEA_IMAGE.tag);
+  const page = 'guides/catch-a-bad-update.md';
+  await follow(`${page}#Deploy Gitea`);
+  const form = new URLSearchParams({
+    ...{ db_type: 'sqlite3', db_path: '/var/lib/gitea/gitea.db', app_name: 'Gitea: Git with a cup of tea' },
+    ...{ repo_root_path: '/var/lib/gitea/repositories', log_root_path: '/var/lib/gitea/log', run_user: 'git' },
+    ...{ domain: 'localhost', http_port: '3000', app_url: 'http://localhost:3000/', offline_mode: 'on' },
+  });
+  const curl = 'curl -fsS --retry 60 --retry-delay 2 --retry-all-errors';
+  await run(`${curl} --data '${form}' 127.0.0.1:3000; ${curl} 127.0.0.1:3000/api/v1/version`);
+  await follow(`${page}#Push a bad update`);
+  await follow(`${page}#Check the result`);
+});
+
 it.concurrent('Follow an image tag', PATIENTLY, async (context) => {
   const { resources, terminal, follow, run, runAtEnd } = await startTrial(context);
   terminal.substitute('registry.example.org', (await startFlakyRegistry(resources)).address);
