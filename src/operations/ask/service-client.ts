@@ -14,6 +14,8 @@ const MAX_REDIRECTS = 5;
 /** A media or FTP server may listen on hundreds of ports. The lowest ones are asked. */
 const MAX_PORTS = 16;
 const PAGE_TIMEOUT_MS = 30_000;
+/** Silence on these ports is more likely an application that listens before it has loaded, than another protocol. */
+const WEB_PORTS = [80, 443, 3000, 5000, 8000, 8080, 8443];
 
 export type KnownPort = Pick<Answer, 'port' | 'isTls'>;
 
@@ -59,7 +61,7 @@ export class ServiceClient {
         const send = (url: URL, isTls: boolean, isHttp: boolean): Promise<PageResponse> =>
           relay.request({ port, url, isTls, isHttp, timeoutMs }, this.#signal);
         // A stack that sets a wait says that the service is slow.
-        const isHttp = protocol !== undefined || this.#service.waitMs !== null;
+        const isHttp = protocol !== undefined || this.#service.waitMs !== null || WEB_PORTS.includes(port);
         let isTls = protocol?.isTls ?? false;
         let response = await send(url, isTls, isHttp);
         // Many TLS servers answer a plain request with 400, and the others close the connection.

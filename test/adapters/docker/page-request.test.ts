@@ -1,7 +1,7 @@
 // Tests the requests for a page against servers on loopback, and the reading of the kernel's socket tables.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer as createHttpServer, type ServerResponse } from 'node:http';
+import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -67,11 +67,10 @@ describe('a request', () => {
     expect(await ask(createServer())).toBe('silent');
   });
 
-  it('waits for a slow page if the server shows that it speaks HTTP', async () => {
-    let waiting: ServerResponse;
-    const server = createHttpServer(({ method }, response) => {
-      if (method === 'GET') waiting = response;
-      else response.end(() => setTimeout(() => waiting.end(), 1_600));
+  it('waits for the slow page of an application that answers nothing else meanwhile', async () => {
+    const server = createHttpServer((_request, response) => {
+      server.close();
+      setTimeout(() => response.end(), 2_700);
     });
     expect(await ask(server)).toMatchObject({ status: 200 });
   });

@@ -57,6 +57,7 @@ describe('a rehearsal', () => {
     ['an error behind a redirect', OK, { 80: redirect('/login', page(500)) }],
     ['an installer', OK, { 80: redirect('/wp-admin/install.php', page(200)) }],
     ['an error beside a metrics port', { ...OK, 9090: page(200) }, { 80: page(500), 9090: page(200) }],
+    ['an error after a slow first page', { 80: ({ isHttp }) => (isHttp ? page(200)() : 'silent') }, { 80: page(500) }],
     ['an error on a new port', OK, { 8080: page(500) }],
   ])('fails if a good answer turns into %s', async (_what, before, after) => {
     const { fleet, result } = await rehearseChange(before, after, 'timeout: 90s');

@@ -5,9 +5,7 @@ import { type Duplex, duplexPair } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import type { PageRequest, PageResponse } from '../../../ports/port-relay.ts';
 
-/** After this long without a response, a second connection tests whether the port speaks HTTP at all. */
-const SUSPICION_MS = 1_000;
-const PROBE_TIMEOUT_MS = 1_500;
+const PROBE_TIMEOUT_MS = 2_500;
 const BODY_TIMEOUT_MS = 1_000;
 const MAX_BYTES = 64 * 1024;
 
@@ -16,26 +14,12 @@ export type Connect = (connection: Duplex, onConnected: () => void) => Promise<u
 
 /** Throws the error of `connect`, or the signal's reason. */
 export async function requestPage(connect: Connect, page: PageRequest, signal: AbortSignal): Promise<PageResponse> {
-  const ended = new AbortController();
-  const lifetime = AbortSignal.any([signal, ended.signal]);
-  const result = Promise.withResolvers<PageResponse>();
-  let suspicion: NodeJS.Timeout | undefined;
-  // A slow application looks like a port that waits for another protocol. But its server answers `OPTIONS *` itself.
-  const probe = async (): Promise<void> => {
-    const response = await exchange(connect, { ...page, timeoutMs: PROBE_TIMEOUT_MS }, 'OPTIONS', lifetime);
-    if (typeof response === 'string') result.resolve('silent');
-  };
-  const onConnected = (): void => {
-    if (!page.isHttp && !lifetime.aborted) suspicion = setTimeout(() => probe().catch(result.reject), SUSPICION_MS);
-  };
-  const onResponse = (): void => clearTimeout(suspicion);
-  exchange(connect, page, 'GET', lifetime, { onConnected, onResponse }).then(result.resolve, result.reject);
-  try {
-    return await result.promise;
-  } finally {
-    clearTimeout(suspicion);
-    ended.abort();
-  }
+  // A slow page looks like a port that waits for another protocol. So an unknown port first gets a request that a web
+  // server answers without its application. It must come first, because a server with one thread is deaf while it renders.
+  const probe = page.isHttp
+    ? null
+    : await exchange(connect, { ...page, timeoutMs: PROBE_TIMEOUT_MS }, 'OPTIONS', signal);
+  return probe === 'silent' ? probe : exchange(connect, page, 'GET', signal);
 }
 
 async function exchange(
@@ -43,7 +27,6 @@ async function exchange(
   { url, isTls, timeoutMs }: PageRequest,
   method: 'GET' | 'OPTIONS',
   signal: AbortSignal,
-  listeners?: { onConnected(): void; onResponse(): void },
 ): Promise<PageResponse> {
   signal.throwIfAborted();
   const result = Promise.withResolvers<PageResponse>();
@@ -63,7 +46,6 @@ async function exchange(
   let hasResponse = false;
   const onResponse = (message: IncomingMessage): void => {
     hasResponse = true;
-    listeners?.onResponse();
     const { statusCode: status = 0, headers } = message;
     let html = '';
     const toResponse = (): PageResponse => ({ status, location: headers.location ?? null, html });
@@ -86,6 +68,8 @@ async function exchange(
         'Accept-Language': 'en',
         'X-Forwarded-Proto': url.protocol.slice(0, -1),
         Connection: 'close',
+        // Some servers hand `OPTIONS *` to the application, but their parser rejects this header.
+        ...(method === 'OPTIONS' && { 'Content-Length': 'none' }),
       },
       createConnection: () => socket,
       maxHeaderSize: MAX_BYTES,
@@ -97,9 +81,7 @@ async function exchange(
       .once('close', () => hasResponse || result.resolve('other'))
       .end();
     const onConnected = (): void => {
-      if (hasResponse) return;
-      setLimit(timeoutMs, () => 'silent');
-      listeners?.onConnected();
+      if (!hasResponse) setLimit(timeoutMs, () => 'silent');
     };
     connect(far, onConnected).then(() => far.end().resume(), result.reject);
     return await result.promise;
