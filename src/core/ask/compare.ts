@@ -18,8 +18,15 @@ export const isServerError = ({ status }: Answer): boolean => status >= 500;
 
 export const isWorking = (answer: Answer): boolean => !isServerError(answer) && !answer.isInstaller;
 
-/** Compares port by port, so that a metrics port cannot hide the error of the application beside it. */
-export function compareAnswers(before: readonly ServiceAnswer[], after: readonly ServiceAnswer[]): Comparison {
+/**
+ * Compares port by port, so that a metrics port cannot hide the error of the application beside it. No other port can
+ * answer in place of one of the `neededPorts`, which users still reach.
+ */
+export function compareAnswers(
+  before: readonly ServiceAnswer[],
+  after: readonly ServiceAnswer[],
+  neededPorts: readonly number[] = [],
+): Comparison {
   const answers: ComparedAnswer[] = [];
   const lostPorts: number[] = [];
   const requests = Map.groupBy([...before, ...after], ({ service, path }) => `${service} ${path}`);
@@ -34,7 +41,12 @@ export function compareAnswers(before: readonly ServiceAnswer[], after: readonly
       .filter(({ port }) => !earlier.some((old) => old.port === port))
       .toSorted((a, b) => Number(isWorking(b)) - Number(isWorking(a)));
     for (const old of earlier) {
-      const now = later.find(({ port }) => port === old.port) ?? added.shift();
+      const same = later.find(({ port }) => port === old.port);
+      if (same || neededPorts.includes(old.port)) {
+        add(old, same ?? null);
+        continue;
+      }
+      const now = added.shift();
       if (!now && !isServerError(old)) lostPorts.push(old.port);
       // An update may close a port on purpose, as long as the service answers on another.
       add(old, now ?? later.find(isWorking) ?? null);
@@ -48,6 +60,8 @@ function judge(path: string, before: Answer | null, after: Answer | null): Compa
   if (!before || isServerError(before)) return after && isWorking(after) ? 'new' : 'unproven';
   if (!after || isServerError(after)) return 'failed';
   if (after.isInstaller) return before.isInstaller ? 'unproven' : 'failed';
+  // A page that checks for a cookie leads in a circle too, although it works in a browser.
+  if (after.isLoop && !before.isLoop) return 'unproven';
   // A stack names a path because that page must exist. Many services have no page at `/`.
   const isGone = before.status < 400 && [404, 410].includes(after.status) && before.port === after.port;
   if (isGone && path !== '/') return 'failed';

@@ -11,6 +11,8 @@ export interface Answer {
   readonly isTls?: true;
   /** Set if the page is the application's installer, which it shows when it finds no data. */
   readonly isInstaller?: true;
+  /** Set if the redirects lead in a circle. */
+  readonly isLoop?: true;
 }
 
 /** The answers of one service to the same request, before and after an update. */
@@ -20,12 +22,12 @@ export interface ComparedAnswer {
   readonly path: string;
   /** The answer of the old version, or in a drill that of an earlier copy. Null if there was none. */
   readonly before: Answer | null;
-  /** Null if no port of the service answered in HTTP. */
+  /** Null if there was no answer in HTTP. */
   readonly after: Answer | null;
   /**
    * `same` and `changed` are good answers, and `changed` has another status, path or port than before. `new` is a good
-   * answer where there was none. `unproven` is a server error or an installer that is no worse than before, so it says
-   * nothing about the update. `failed` is a good answer that has turned into one of those, into silence, or
+   * answer where there was none. `unproven` is a server error or an installer that is no worse than before, or a new
+   * circle of redirects, so it says nothing about the update. `failed` is a good answer that has turned into one of those, into silence, or
    * into "not found" for a path that the stack names.
    */
   readonly verdict: 'same' | 'changed' | 'new' | 'unproven' | 'failed';
@@ -47,7 +49,14 @@ export function describeAnswer({ service, path, before, after, verdict }: Compar
   const request = path === '/' ? '' : ` for ${path}`;
   const asked = URL.parse(path, 'http://localhost')?.pathname;
   const format = (answer: Answer): string =>
-    `${answer.status}${answer.isInstaller ? ' with an installer' : ''}${answer.path === asked ? '' : ` at ${answer.path}`}`;
+    [
+      answer.status,
+      answer.isInstaller && 'with an installer',
+      answer.isLoop && 'in a circle of redirects',
+      answer.path !== asked && `at ${answer.path}`,
+    ]
+      .filter(Boolean)
+      .join(' ');
   const now = after
     ? `${service}:${after.port} answered ${format(after)}${request}`
     : `${service} gave no HTTP answer${request}`;

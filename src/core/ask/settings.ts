@@ -11,6 +11,8 @@ export interface AskedService {
   readonly paths: readonly string[];
   /** The application's public name, or null if it is unknown. */
   readonly host: string | null;
+  /** The ports that the live stack publishes, or to which a proxy sends its requests. Only a copy's services have them. */
+  readonly routedPorts: readonly number[];
   /** How long the service may take to answer. Null unless the stack sets it. */
   readonly waitMs: number | null;
 }
@@ -37,7 +39,10 @@ export function listAskedServices(
       const setting = settings.get(name);
       const { paths = ['/'], host, wait } = typeof setting === 'object' ? setting : {};
       const waitMs = wait === undefined ? null : parseDuration(wait);
-      return { name, paths, host: host ?? hostByService.get(name) ?? null, waitMs };
+      const routedPorts = [sandbox?.ports, sandbox?.proxiedPorts].flatMap((ports) =>
+        ports && Object.hasOwn(ports, name) ? ports[name]! : [],
+      );
+      return { name, paths, host: host ?? hostByService.get(name) ?? null, routedPorts, waitMs };
     });
 }
 
@@ -62,4 +67,21 @@ function listProxyAddresses({ labels, deploy, environment }: ComposeService): re
   return [...addresses, ...(environment?.['VIRTUAL_HOST']?.split(/[\s,]+/) ?? [])].map(
     (address) => address.replace(/^https?:\/\//, '').split('/')[0]!,
   );
+}
+
+/** Finds the ports that the settings of those proxies name for each service. */
+export const findProxiedPorts = ({ services }: ComposeProject): Readonly<Record<string, readonly number[]>> =>
+  Object.fromEntries(
+    Object.entries(services).flatMap(([name, service]) => {
+      const ports = listProxyTargets(service).filter((port) => /^\d{1,5}$/.test(port));
+      return ports.length > 0 ? [[name, ports.map(Number)]] : [];
+    }),
+  );
+
+function listProxyTargets({ labels, deploy, environment }: ComposeService): readonly string[] {
+  const ports = Object.entries({ ...labels, ...deploy?.labels }).flatMap(([key, value]) => {
+    if (/^traefik\.http\.services\..+\.loadbalancer\.server\.port$/i.test(key)) return value;
+    return (/^caddy[._]/.test(key) && /\{\{\s*upstreams(?: https?)? (\d+)/.exec(value)?.[1]) || [];
+  });
+  return [...ports, environment?.['VIRTUAL_PORT'] ?? ''];
 }

@@ -101,9 +101,14 @@ export interface Attempt {
   readonly stopped?: Readonly<Record<string, number>> | undefined;
   /**
    * For an update with a gate: how the live stack answered before any attempt changed it, and how the rehearsal's copy
-   * answered after this update, which shows the ports that speak HTTP.
+   * answered after this update, which shows the ports that speak HTTP. `failure` describes the live stack's bad answers,
+   * which keep it from being healthy until a deploy succeeds.
    */
-  readonly answers?: { readonly before: readonly ServiceAnswer[]; readonly ofCopy: readonly ServiceAnswer[] };
+  readonly answers?: {
+    readonly before: readonly ServiceAnswer[];
+    readonly ofCopy: readonly ServiceAnswer[];
+    readonly failure?: string;
+  };
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
   /** The one-shots whose failure this rollback has got past. */

@@ -200,6 +200,8 @@ export interface Sandbox {
   readonly unknown?: readonly string[];
   /** By service, the container's side of the TCP ports that the live stack publishes. */
   readonly ports?: Readonly<Record<string, readonly number[]>>;
+  /** By service, the ports to which a reverse proxy sends the live stack's requests. */
+  readonly proxiedPorts?: Readonly<Record<string, readonly number[]>>;
   /** By service, the name under which a reverse proxy serves the live stack. */
   readonly hosts?: Readonly<Record<string, string>>;
   /** A mounted host file is replaced with a duplicate. This maps the path of each duplicate to the file's real path. */

@@ -76,11 +76,13 @@ function askUntilStarted(
       );
       const answers = await patience.retry(() => client.ask(spoken, ports));
       const errors = answers.map(({ answer }) => answer).filter(isServerError);
-      if (answers.length === 0 && live)
+      // A port that users reach may open long after another one, such as that for metrics.
+      const isAwaited = (port: number): boolean => answers.length === 0 || service.routedPorts.includes(port);
+      if (live && (answers.length === 0 || service.routedPorts.some((port) => !ports.includes(port))))
         livePorts ??= (await withClient(live, service, signal, (other) => other.listPorts()).catch(ignoreFault)) ?? [];
       const missing = (livePorts ?? []).filter((port) => port < FIRST_RANDOM_PORT && !ports.includes(port));
       const limitMs = Math.max(
-        answers.length === 0 && missing.length > 0 ? (service.waitMs ?? LISTEN_WAIT_MS) : 0,
+        missing.some(isAwaited) ? (service.waitMs ?? LISTEN_WAIT_MS) : 0,
         errors.some(isStarting) ? (service.waitMs ?? STARTING_WAIT_MS) : 0,
         errors.length > 0 ? Math.min(service.waitMs ?? Infinity, ERROR_WAIT_MS) : 0,
       );

@@ -65,8 +65,14 @@ async function askUntilGood(
   const known = selectAnswers(ofCopy ?? before, service).map(({ answer }) => answer);
   const ask = (triesAllPorts: boolean): Promise<Comparison> =>
     patience.retry(async () => {
-      const unknown = triesAllPorts ? ((await client.listPorts()) ?? []) : [];
-      return compareAnswers(before, await client.ask(known, unknown));
+      if (ofCopy) return compareAnswers(before, await client.ask(known));
+      // The relay would also reach a port that listens only on loopback now, where no user does.
+      const ports = (await client.listPorts()) ?? [];
+      const answers = await client.ask(
+        known.filter(({ port }) => ports.includes(port)),
+        triesAllPorts ? ports : [],
+      );
+      return compareAnswers(before, answers, [...service.routedPorts, ...ports]);
     });
   const findLimit = ({ answers, lostPorts }: Comparison): number => {
     const failures = answers.filter(hasFailed);
@@ -76,8 +82,8 @@ async function askUntilGood(
     return service.waitMs ?? (mayBeMigrating ? timeoutMs : Math.min(timeoutMs, ERROR_WAIT_MS));
   };
   // The ports that spoke no HTTP before are tried only if the others disappoint, because a silent one takes seconds.
-  let comparison = await ask(!ofCopy && known.length === 0);
-  while (await patience.wait(findLimit(comparison))) comparison = await ask(!ofCopy);
+  let comparison = await ask(known.length === 0);
+  while (await patience.wait(findLimit(comparison))) comparison = await ask(true);
   return comparison.answers;
 }
 

@@ -11,7 +11,7 @@ import type { OperationContext } from '../context.ts';
 import { listRunningContainers } from '../runtime/running-containers.ts';
 
 const MAX_REDIRECTS = 5;
-/** A media or FTP server may listen on hundreds of ports. The lowest ones are asked. */
+/** A media or FTP server may listen on hundreds of ports. The lowest ones are asked, and the usual web ports. */
 const MAX_PORTS = 16;
 const PAGE_TIMEOUT_MS = 30_000;
 /** Silence on these ports is more likely an application that listens before it has loaded, than another protocol. */
@@ -40,7 +40,8 @@ export class ServiceClient {
 
   /** Sends no request. Returns null if the service has no running container. */
   async listPorts(): Promise<readonly number[] | null> {
-    return (await (await this.#connect())?.listPorts())?.slice(0, MAX_PORTS) ?? null;
+    const ports = await (await this.#connect())?.listPorts();
+    return ports?.filter((port, index) => index < MAX_PORTS || WEB_PORTS.includes(port)) ?? null;
   }
 
   /** Asks the ports that are known to speak HTTP, and tries the `unknown` ones, which only a copy may get. */
@@ -96,9 +97,15 @@ export class ServiceClient {
     while (typeof response !== 'string') {
       const { status, location, html } = response;
       const next = findRedirect(url, status, location, this.#service.host !== null);
-      if (!next || visited.includes(next.href) || visited.length > MAX_REDIRECTS) {
+      const isLoop = next !== null && visited.includes(next.href);
+      if (!next || isLoop || visited.length > MAX_REDIRECTS) {
         const path = toKeptPath(url, this.#stack.ctx.deps.redact);
-        return { status, path, ...(status < 400 && isInstaller(path, html) && { isInstaller: true }) };
+        return {
+          status,
+          path,
+          ...(isLoop && { isLoop }),
+          ...(status < 400 && isInstaller(path, html) && { isInstaller: true }),
+        };
       }
       visited.push(next.href);
       [url, response] = [next, await send(next)];

@@ -82,7 +82,8 @@ function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, recor
   const isWell = verdict.health.state === 'healthy';
   const held = findStoppingHold(deps, stack, isWell);
   const stopped = held ?? (isWell ? null : findStoppingOperation(deps, stack));
-  if (!stopped) return verdict;
+  const detail = attempt?.answers?.failure;
+  if (!stopped) return isWell && detail ? { ...verdict, health: { state: 'failed', detail } } : verdict;
   return {
     health: stopped,
     record: { ...record, outage: undefined, startingSinceMs: undefined },

@@ -1,6 +1,6 @@
 // The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
 
-import { findPublicHosts } from '../../core/ask/settings.ts';
+import { findProxiedPorts, findPublicHosts } from '../../core/ask/settings.ts';
 import { parseProject } from '../../core/compose/project.ts';
 import { listPublishedPorts } from '../../core/opened-backup/ports.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
@@ -61,6 +61,7 @@ export async function encloseModel(
       copiedFiles,
       jobFolders,
       ports: listPublishedPorts(project),
+      proxiedPorts: findProxiedPorts(project),
       // The desired state is stored, so it must not hold a name that is a secret.
       hosts: Object.fromEntries(
         Object.entries(findPublicHosts(project)).filter(([, host]) => deps.redact(host) === host),

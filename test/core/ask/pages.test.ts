@@ -1,7 +1,7 @@
 // Tests which host name a service is asked under, which redirects are followed, and what counts as an installer.
 import { expect, it } from 'vitest';
 import { findRedirect, isInstaller } from '../../../src/core/ask/pages.ts';
-import { findPublicHosts, listAskedServices } from '../../../src/core/ask/settings.ts';
+import { findProxiedPorts, findPublicHosts, listAskedServices } from '../../../src/core/ask/settings.ts';
 
 it.each([
   [{ labels: { 'traefik.http.routers.a.rule': 'Host(`a.example.com`) && PathPrefix(`/`)' } }, 'a.example.com'],
@@ -55,6 +55,15 @@ it('asks neither one-shots, databases, nor a service that shares its ports with 
   ];
   const stack = { layout: { kind: 'compose' }, databases: { db: 'postgres' }, ask: { mail: false } };
   expect(listAskedServices(stack, { services })).toEqual([
-    { name: 'constructor', paths: ['/'], host: null, waitMs: null },
+    { name: 'constructor', paths: ['/'], host: null, routedPorts: [], waitMs: null },
   ]);
+});
+
+it.each([
+  [{ labels: { 'traefik.http.services.web.loadbalancer.server.port': '3000' } }, [3000]],
+  [{ labels: { 'caddy.reverse_proxy': '{{upstreams https 8443}}' } }, [8443]],
+  [{ environment: { VIRTUAL_PORT: '81' } }, [81]],
+  [{ labels: { 'caddy.reverse_proxy': '{{upstreams}}' } }, undefined],
+])('finds the port to which a proxy sends the requests for %j', (service, ports) => {
+  expect(findProxiedPorts({ services: { web: service } }).web).toEqual(ports);
 });

@@ -58,6 +58,7 @@ describe('a rehearsal', () => {
     ['an installer', OK, { 80: redirect('/wp-admin/install.php', page(200)) }],
     ['an error beside a metrics port', { ...OK, 9090: page(200) }, { 80: page(500), 9090: page(200) }],
     ['an error after a slow first page', { 80: ({ isHttp }) => (isHttp ? page(200)() : 'silent') }, { 80: page(500) }],
+    ['silence beside a metrics port', { ...OK, 9090: page(200) }, { 80: () => 'silent', 9090: page(200) }],
     ['an error on a new port', OK, { 8080: page(500) }],
   ])('fails if a good answer turns into %s', async (_what, before, after) => {
     const { fleet, result } = await rehearseChange(before, after, 'timeout: 90s');
@@ -71,6 +72,7 @@ describe('a rehearsal', () => {
     ['the same answer', OK, OK, ['same']],
     ['a new sign-in page', OK, { 80: redirect('/login', page(401)) }, ['changed']],
     ['a sign-in at another site', OK, { 80: redirect('https://sso.example.com/setup', page(500)) }, ['changed']],
+    ['a circle of redirects', OK, { 80: redirect('/', page(200)) }, ['unproven']],
     ['another port', OK, { 8080: page(200) }, ['changed']],
     ['a closed metrics port', { ...OK, 9090: page(200) }, OK, ['same', 'changed']],
     ['a slow start', OK, (ageMs) => (ageMs > 3 * MINUTE_MS ? OK : {}), ['same']],
@@ -83,6 +85,38 @@ describe('a rehearsal', () => {
     const { result } = await rehearseChange(before, after);
     expect(result.outcome).toBe('passed');
     expect(listVerdicts(result)).toEqual(verdicts);
+  });
+
+  describe.each([
+    ['is published', (port) => `ports: ["127.0.0.1:8123:${port}"]`],
+    [
+      'gets the requests of a proxy',
+      (port) => `deploy: { labels: { traefik.http.services.web.loadbalancer.server.port: "${port}" } }`,
+    ],
+  ])('with a port that %s', (_how, route) => {
+    const BOTH = { ...OK, 9090: page(200) };
+    const lateWeb = (ageMs) => (ageMs > MINUTE_MS ? BOTH : { 9090: page(200) });
+
+    it.each([
+      ['fails if it moves', () => OK, { 8080: page(200) }, 80, 'failed'],
+      ['passes if the route moves with it', () => OK, { 8080: page(200) }, 8080, 'passed'],
+      ['fails if only the metrics port is left', () => BOTH, { 9090: page(200) }, 80, 'failed'],
+      ['waits until it opens after the metrics port', lateWeb, { ...BOTH, 80: page(500) }, 80, 'failed'],
+    ])('%s', async (_what, before, after, port, outcome) => {
+      const fleet = await deploy(
+        ({ version, isCopy, ageMs }) => (version < 3 ? before(isCopy ? ageMs : Infinity) : after),
+        'timeout: 90s',
+      );
+      const push = (version, port) =>
+        fleet.sim.source.push({ 'shop/compose.yaml': compose(version).replace('web: {', `web: { ${route(port)},`) });
+      push(2, 80);
+      await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+      const subject = createSubject(fleet.world.ctx, stack, push(3, port));
+      const result = await fleet.sim.run(
+        rehearse(fleet.world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }),
+      );
+      expect(result.outcome).toBe(outcome);
+    });
   });
 
   it('takes no longer for good answers or for a service that does not listen', async () => {
@@ -182,8 +216,11 @@ describe('the live stack', () => {
     expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
     expect(await fleet.within(4 * MINUTE_MS, () => fleet.runs(3))).toBe(false);
     expect(fleet.listRuns('deploy').filter(({ outcome }) => outcome === 'failed').length).toBeGreaterThan(1);
+    const readHealthy = () => fleet.sim.deps.store.conditions(stack).find(({ type }) => type === 'Healthy');
+    expect(readHealthy()).toMatchObject({ status: 'False', message: expect.stringContaining('web:80 answered 500') });
     fleet.release(4);
     expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+    await fleet.until(() => readHealthy().status === 'True');
     expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
   });
 

@@ -57,7 +57,16 @@ export async function askBeforeUpdate(
     'after',
   );
   const attempt = store.attempt(evaluated.name);
-  if (attempt) store.putAttempt({ ...attempt, answers: { before, ofCopy } });
+  if (attempt) store.putAttempt({ ...attempt, answers: { ...attempt.answers, before, ofCopy } });
+}
+
+function storeFailure({ deps: { store } }: DeployRun, stack: string, answers: readonly ComparedAnswer[]): void {
+  const attempt = store.attempt(stack);
+  const failure = answers
+    .filter(({ verdict }) => verdict === 'failed')
+    .map(describeAnswer)
+    .join('; ');
+  if (attempt?.answers) store.putAttempt({ ...attempt, answers: { ...attempt.answers, failure } });
 }
 
 /** The step that asks the new version. It follows the post hooks, which may migrate or end a maintenance mode. */
@@ -87,7 +96,10 @@ export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => nu
       const question = { before, ofCopy, timeoutMs: getTimeout(payload.stack), signal: ctx.signal, note };
       const later = await compareLaterAnswers(live, services, question);
       const fault = findAnswerFault(later.answers);
-      if (fault) throw await withServiceLog(live, evaluated.stack, fault, ctx.signal);
+      if (fault) {
+        storeFailure(run, payload.stack, later.answers);
+        throw await withServiceLog(live, evaluated.stack, fault, ctx.signal);
+      }
       for (const gap of describeObstacles(later)) note(`warning: ${gap}`);
       for (const answer of later.answers) note(describeAnswer(answer));
       ctx.cache.set(askedKey.at(payload.stack), true);
