@@ -90,9 +90,9 @@ it('holds an image without the database driver', async () => {
 });
 
 it('holds a database whose data path has moved', async () => {
-  const instruction = 'RUN mkdir /srv/db; chown mysql /srv/db; sed -i s,/var/lib/mysql,/srv/db,g /usr/local/bin/*.sh';
+  const instruction = 'RUN mkdir -p /srv/db; sed -i s,/var/lib/mysql,/srv/db,g /usr/local/bin/*.sh';
   const image = stack.buildImage('db', `${instruction}; echo datadir=/srv/db >>/etc/mysql/my.cnf`);
-  expect((await stack.expectHeld({ db: { image } })).outcome).toBe('failed');
+  expect(await stack.expectHeld({ db: { image } })).toMatchObject({ outcome: 'failed', code: 'ROWS_DIFFER' });
   await expectServing();
 });
 
