@@ -6,7 +6,7 @@ import { BenchFleet, docker } from './fleet.ts';
 import { runWindlass } from './program.ts';
 import { compareTimes, measureMs, median, type Row, round } from './rig.ts';
 
-const RUNS = 5;
+const RUNS = 3;
 const HEAD = 'apiVersion: windlass/v1\n';
 const SERVE = 'echo page >/data/index.html; exec httpd -f -h /data';
 
