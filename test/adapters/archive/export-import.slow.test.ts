@@ -14,7 +14,7 @@ import {
 import { openSigningKey, verifyManifestSignature } from '../../../src/adapters/archive/signing.ts';
 import { type EnvelopeFile, readEnvelope, writeEnvelope } from '../../../src/adapters/archive/tar-envelope.ts';
 import { canonicalBytes } from '../../../src/core/archive/canonical-json.ts';
-import { encodeGroup, encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
+import { encodeGroup, encodeManifest, MANIFEST_VERSION, type Manifest } from '../../../src/core/archive/manifest.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../../core/archive/sample.ts';
 import { catchFaultText, chunksOf, readAll } from './store-fixture.ts';
 
@@ -220,7 +220,11 @@ describe('an untrusted .bak', () => {
       ],
       /^ARCHIVE_INVALID/,
     ],
-    ['with a manifest of a newer version', () => rawManifest({ ...sampleManifest(), version: 10 }), /^ARCHIVE_TOO_NEW/],
+    [
+      'with a manifest of a newer version',
+      () => rawManifest({ ...sampleManifest(), version: MANIFEST_VERSION + 1 }),
+      /^ARCHIVE_TOO_NEW/,
+    ],
     [
       'with a hostile manifest',
       () => rawManifest({ ...sampleManifest(), files: [{ path: '../x', mode: '100644', blob: blobOf('x') }] }),

@@ -7,6 +7,7 @@ import {
   encodeGroup,
   encodeManifest,
   listManifestBlobs,
+  MANIFEST_VERSION,
   MAX_MANIFEST_BYTES,
   type Manifest,
   readManifest,
@@ -174,7 +175,7 @@ describe('a folder that restic has walked', () => {
 describe('an untrusted manifest', () => {
   const sample = () => sampleManifest();
   it.each<[string, unknown, string]>([
-    ['from a newer version', { ...sample(), version: 10 }, 'ARCHIVE_TOO_NEW'],
+    ['from a newer version', { ...sample(), version: MANIFEST_VERSION + 1 }, 'ARCHIVE_TOO_NEW'],
     ['with version 0', { ...sample(), version: 0 }, 'ARCHIVE_INVALID'],
     ['with an unknown field', { ...sample(), extra: 1 }, 'ARCHIVE_INVALID'],
     ['of another program', { format: 'restic' }, 'ARCHIVE_INVALID'],
