@@ -394,7 +394,7 @@ describe('validate', () => {
       "error[SPEC_INVALID]: unknown key \`drfit\`
         at       stacks/blog/stack.yaml:3:1
         stack    blog
-        detail   expected one of apiVersion, kind, name, description, app, version, group, files, profiles, envFiles, dependsOn, vars, integrate, ports, replicas, node, nodes, runtime, drift, healStoppedAfter, prune, adopt, onFailure, onDataLeft, safeUpdates, firstBackupAfter, oneShotAttempts, imageUpdates, timeout, windows, suspend, databases, backup, hooks
+        detail   expected one of apiVersion, kind, name, description, app, version, group, files, profiles, envFiles, dependsOn, vars, integrate, ports, replicas, node, nodes, runtime, drift, healStoppedAfter, prune, adopt, onFailure, onDataLeft, safeUpdates, firstBackupAfter, oneShotAttempts, imageUpdates, timeout, windows, suspend, databases, ask, backup, hooks
         help     did you mean \`drift\`?
 
       error[SPEC_INVALID]: wrong type for \`prune\`

@@ -4,10 +4,13 @@ import { Fault } from '../../../src/core/fault.ts';
 import type { PortRelay } from '../../../src/ports/port-relay.ts';
 import type { SimWorld } from './world.ts';
 
+const FREE_PORT = 49_152;
+
 const refuse = (): Promise<never> => Promise.reject(new Fault('ENGINE_UNSUPPORTED', 'the simulator has no sockets'));
 
 export const openSimPortRelay = (world: SimWorld): PortRelay => ({
-  listen: refuse,
+  // No connection ever arrives at this address.
+  listen: async (port) => ({ address: `127.0.0.1:${port || FREE_PORT}`, close() {} }),
   async open(containerId) {
     const { engine } = world;
     const container = engine.containers.get(containerId);
