@@ -107,6 +107,8 @@ export interface Attempt {
   readonly answers?: {
     readonly before: readonly ServiceAnswer[];
     readonly ofCopy: readonly ServiceAnswer[];
+    /** The services whose `ofCopy` is from an older version, because the rehearsal did not get to ask them. */
+    readonly untried?: readonly string[];
     readonly failure?: string;
   };
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */

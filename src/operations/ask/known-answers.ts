@@ -11,12 +11,17 @@ import type { FirstAnswers } from './first-answers.ts';
  */
 export function rememberAnswers(state: State, stack: string, first: FirstAnswers): void {
   if (first.obstacles.size > 0) return;
+  state.stack.answers.put(stack, withKnownAnswers(first, state.stack.answers.get(stack) ?? []));
+}
+
+/** Puts the good answers of earlier copies in the place of the bad or missing ones in `first`. */
+export function withKnownAnswers(first: FirstAnswers, earlier: readonly ServiceAnswer[]): readonly ServiceAnswer[] {
   const isStillDue = (known: ServiceAnswer): boolean =>
     first.answers.some((latest) => isSameRequest(known, latest) && !isWorking(latest.answer)) ||
     isMissing(first, known);
-  const kept = (state.stack.answers.get(stack) ?? []).filter((known) => isWorking(known.answer) && isStillDue(known));
+  const kept = earlier.filter((known) => isWorking(known.answer) && isStillDue(known));
   const others = first.answers.filter((latest) => !kept.some((known) => isSameRequest(known, latest)));
-  state.stack.answers.put(stack, [...kept, ...others]);
+  return [...kept, ...others];
 }
 
 export const isMissing = ({ missingPorts }: FirstAnswers, { service, answer }: ServiceAnswer): boolean =>

@@ -1,6 +1,6 @@
 // Asks a stack's services again, until they answer as well as they did before or their time is up.
 import { type Comparison, compareAnswers, type ServiceAnswer } from '../../core/ask/compare.ts';
-import { type ComparedAnswer, describeAnswer } from '../../core/ask/evidence.ts';
+import { type Answer, type ComparedAnswer, describeAnswer } from '../../core/ask/evidence.ts';
 import type { AskedService } from '../../core/ask/settings.ts';
 import { Fault } from '../../core/fault.ts';
 import { type AskedStack, type ServiceClient, withClient } from './service-client.ts';
@@ -13,6 +13,10 @@ export interface LaterQuestion {
   readonly before: readonly ServiceAnswer[];
   /** Set for a live stack, which is asked only on the ports of these answers of its copy. */
   readonly ofCopy?: readonly ServiceAnswer[];
+  /** The services whose `ofCopy` is from an older version, so that the update may have moved those ports. */
+  readonly untried?: readonly string[];
+  /** The services of a copy that count as silent until they listen on one of their `routedPorts`. */
+  readonly rerouted?: readonly AskedService[];
   /** The deploy's timeout. It is the wait for a service that seems to be starting or migrating. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -63,11 +67,22 @@ async function askUntilGood(
   const patience = new Patience(ctx.deps.clock, signal, () => note?.(`waiting for ${service.name} to answer`));
   const before = selectAnswers(question.before, service);
   const known = selectAnswers(ofCopy ?? before, service).map(({ answer }) => answer);
+  const askLive = async (): Promise<Comparison> => {
+    const open = (question.untried?.includes(service.name) && (await client.listPorts())) || [];
+    const isAsked = ({ port }: Answer): boolean => open.length === 0 || open.includes(port);
+    const asked = known.filter(isAsked);
+    const comparable = before.filter(({ answer }) => isAsked(answer));
+    // The copy has shown that the update keeps these ports, so no other port can answer for them.
+    const neededPorts = asked.map(({ port }) => port);
+    return compareAnswers(comparable, await client.ask(asked), neededPorts);
+  };
   const ask = (triesAllPorts: boolean): Promise<Comparison> =>
     patience.retry(async () => {
-      if (ofCopy) return compareAnswers(before, await client.ask(known));
+      if (ofCopy) return askLive();
       // The relay would also reach a port that listens only on loopback now, where no user does.
       const ports = (await client.listPorts()) ?? [];
+      if (question.rerouted?.includes(service) && !service.routedPorts.some((port) => ports.includes(port)))
+        return compareAnswers(before, []);
       const answers = await client.ask(
         known.filter(({ port }) => ports.includes(port)),
         triesAllPorts ? ports : [],
@@ -93,10 +108,18 @@ export const selectAnswers = (answers: readonly ServiceAnswer[], { name, paths }
 const hasFailed = ({ verdict }: ComparedAnswer): boolean => verdict === 'failed';
 
 /** Returns null unless an answer has failed. The message shows both answers, and names the setting. */
-export function findAnswerFault(answers: readonly ComparedAnswer[]): Fault | null {
+export function findAnswerFault(
+  answers: readonly ComparedAnswer[],
+  rerouted: readonly AskedService[] = [],
+): Fault | null {
   const failures = answers.filter(hasFailed);
   const service = failures[0]?.service;
   if (service === undefined) return null;
   const hint = `if that is harmless, set \`ask.${service}\` in stack.yaml to other \`paths\`, a \`host\`, a longer \`wait\`, or false`;
-  return new Fault('ANSWER_FAILED', [...failures.map(describeAnswer), hint].join('; '), { data: { service } });
+  const routes = rerouted
+    .filter(({ name }) => name === service)
+    .map(({ routedPorts }) => `the update sends its users to port ${routedPorts.join(' or ')}`);
+  return new Fault('ANSWER_FAILED', [...failures.map(describeAnswer), ...routes, hint].join('; '), {
+    data: { service },
+  });
 }

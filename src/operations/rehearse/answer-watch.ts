@@ -1,10 +1,11 @@
 // Compares the answers of a rehearsal's copy before and after the update.
+import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { ComparedAnswer } from '../../core/ask/evidence.ts';
-import { listAskedServices } from '../../core/ask/settings.ts';
+import { type AskedService, listAskedServices } from '../../core/ask/settings.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { describeObstacles, type FirstAnswers, findLiveStack, readFirstAnswers } from '../ask/first-answers.ts';
-import { rememberAnswers } from '../ask/known-answers.ts';
+import { rememberAnswers, withKnownAnswers } from '../ask/known-answers.ts';
 import { compareLaterAnswers, findAnswerFault } from '../ask/later-answers.ts';
 import { withServiceLog } from '../ask/service-log.ts';
 import type { OperationContext } from '../context.ts';
@@ -21,6 +22,8 @@ export class AnswerWatch {
   readonly #options: CopyOptions;
   #before: FirstAnswers = { answers: [], missingPorts: new Map(), obstacles: new Map() };
   #hasStarted = false;
+  #known: readonly ServiceAnswer[] = [];
+  #oldServices: readonly AskedService[] = [];
 
   constructor(isolated: OperationContext, planned: EvaluatedStack, options: CopyOptions) {
     this.#isolated = isolated;
@@ -40,18 +43,45 @@ export class AnswerWatch {
       signal,
       note,
     };
-    this.#before = await readFirstAnswers(
-      { ctx: this.#isolated, desired },
-      listAskedServices(stack, desired),
-      question,
-    );
+    this.#known = known;
+    this.#oldServices = listAskedServices(stack, desired);
+    this.#before = await readFirstAnswers({ ctx: this.#isolated, desired }, this.#oldServices, question);
     this.#hasStarted = hasStarted;
     this.gaps.push(...describeObstacles(this.#before));
     if (hasStarted) rememberAnswers(ctx.deps.state, name, this.#before);
   }
 
-  /** Throws ANSWER_FAILED if a good answer has turned bad. */
-  async compare(updated: EvaluatedStack): Promise<void> {
+  /** Compares the update with the good answers of earlier copies, wherever the old version gave none on this one. */
+  preferEarlierCopies(): void {
+    const first = this.#before;
+    const isDown = ({ service }: ServiceAnswer): boolean =>
+      !this.#hasStarted && !first.answers.some((one) => one.service === service);
+    const ofOthers = this.#known.filter((known) => !isDown(known));
+    this.#before = { ...first, answers: [...withKnownAnswers(first, ofOthers), ...this.#known.filter(isDown)] };
+  }
+
+  /**
+   * Throws ANSWER_FAILED if a good answer has turned bad. The `bystanders` are asked last, because the first failure ends
+   * the requests, and theirs may be excused.
+   */
+  async compare(updated: EvaluatedStack, bystanders: readonly string[]): Promise<void> {
+    const services = listAskedServices(this.#planned.stack, updated.resolved.desired);
+    const last = services.filter(({ name }) => bystanders.includes(name));
+    const first = services.filter((service) => !last.includes(service));
+    for (const group of [first, last]) await this.#compareServices(updated, group);
+  }
+
+  /** Whether the update sends a service's users to new ports, and to none of those on which it has answered them. */
+  #isRerouted({ name, routedPorts }: AskedService): boolean {
+    const oldPorts = this.#oldServices.find((old) => old.name === name)?.routedPorts ?? [];
+    const served = oldPorts.filter((port) =>
+      this.#before.answers.some(({ service, answer }) => service === name && answer.port === port),
+    );
+    const hasLeft = served.length > 0 && !served.some((port) => routedPorts.includes(port));
+    return hasLeft && routedPorts.some((port) => !oldPorts.includes(port));
+  }
+
+  async #compareServices(updated: EvaluatedStack, group: readonly AskedService[]): Promise<void> {
     const { stack } = this.#planned;
     const { signal, note } = this.#options;
     const { answers: before, missingPorts, obstacles } = this.#before;
@@ -59,12 +89,13 @@ export class AnswerWatch {
     const hasAnswered = (name: string): boolean => before.some(({ service }) => service === name);
     // A service that ran without speaking HTTP has nothing to compare.
     const isMute = (name: string): boolean => this.#hasStarted && missingPorts.has(name) && !hasAnswered(name);
-    const services = listAskedServices(stack, copy.desired).filter(({ name }) => !isMute(name) && !obstacles.has(name));
+    const services = group.filter(({ name }) => !isMute(name) && !obstacles.has(name));
     const timeoutMs = stack.timeoutMs ?? this.#isolated.deps.settings.timeoutMs;
-    const later = await compareLaterAnswers(copy, services, { before, timeoutMs, signal, note });
-    this.answers = later.answers;
+    const rerouted = services.filter((service) => this.#isRerouted(service));
+    const later = await compareLaterAnswers(copy, services, { before, rerouted, timeoutMs, signal, note });
+    this.answers = [...this.answers, ...later.answers];
     this.gaps.push(...describeObstacles(later));
-    const fault = findAnswerFault(later.answers);
+    const fault = findAnswerFault(later.answers, rerouted);
     if (fault) throw await withServiceLog(copy, updated.stack, fault, signal);
     for (const [service, reason] of later.obstacles)
       if (hasAnswered(service))

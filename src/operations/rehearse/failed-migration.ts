@@ -1,4 +1,5 @@
 // Finds the migration of an update that has failed on a rehearsal's copy, and what the copy's isolation has to do with it.
+// Many applications migrate as they start, so a service that does not come up is examined in the same way.
 import type { Fault } from '../../core/fault.ts';
 import { flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
@@ -42,7 +43,23 @@ export async function findFailedMigration(update: FailedUpdate, fault: Fault): P
   const action = findFailedCommand(update.copy, fault);
   const oneShot = findFailedOneShot(update, fault);
   if (!action && !oneShot) return null;
-  const service = action ? getService(action) : oneShot;
+  return examineFailure(update, fault, action ? getService(action) : oneShot, action);
+}
+
+/** Whether the error is that of a service which has lost nothing in isolation, and does not miss the network. */
+export async function failsByItself(update: FailedUpdate, fault: Fault): Promise<boolean> {
+  const { service } = fault.data;
+  if (typeof service !== 'string') return false;
+  const { lacks, missesNetwork } = await examineFailure(update, fault, service);
+  return lacks.length === 0 && !missesNetwork;
+}
+
+async function examineFailure(
+  update: FailedUpdate,
+  fault: Fault,
+  service: string | null,
+  action?: HookAction,
+): Promise<FailedMigration> {
   const needed = withDependencies(await update.planned.resolved.project(), service ? [service] : []);
   const { desired } = update.copy.resolved;
   const omitted = desired.sandbox?.omittedByService ?? {};

@@ -4,7 +4,7 @@ import type { Manifest } from '../../core/archive/manifest.ts';
 import { holdsData } from '../../core/archive/partial.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isCircumstance } from '../../core/status/circumstance.ts';
-import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { hasUpdateFailed, type Rehearsal } from '../../core/status/rehearsal.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
@@ -13,6 +13,7 @@ import type { OperationContext, RehearseUpdate } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listMembers } from '../restore/drill/copies.ts';
 import { backUpForCopy, findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
+import { reloadDeployedVersion } from './deployed-version.ts';
 import { compareData } from './missing-data.ts';
 import { rehearse } from './rehearse.ts';
 import { computeRehearsalKey } from './stored-results.ts';
@@ -76,8 +77,12 @@ export const createRehearseAction =
     // Replace only an archive from before this deploy, or each retry would stop the services for another backup.
     const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;
     const isOld = members && !renewed.has(stack) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
-    if (problems.length === 0 && blamesArchive(result)) {
-      const unusable = needed.some(hasFailedDump) ? needed.filter(hasFailedDump) : isOld ? [stack] : [];
+    // A new password is first set in the live database, so an older archive refuses even the right one.
+    const mayPredateValues =
+      isOld && hasUpdateFailed(result) && (await reloadDeployedVersion(ctx, update, signal))?.hasNewValues;
+    if (problems.length === 0 && (blamesArchive(result) || mayPredateValues)) {
+      const outdated = needed.filter((name) => isOld && !renewed.has(name) && (name === stack || mayPredateValues));
+      const unusable = needed.some(hasFailedDump) ? needed.filter(hasFailedDump) : outdated;
       for (const name of unusable) await renew(name);
       if (unusable.length > 0 && problems.length === 0) result = await run();
     }

@@ -44,7 +44,8 @@ import { findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import { AnswerWatch } from './answer-watch.ts';
 import type { CopyContexts } from './copy-commit.ts';
-import { describeLeftOut, type FailedMigration, findFailedMigration } from './failed-migration.ts';
+import { mayHoldFailedUpdate, type ReloadedVersion, reloadDeployedVersion } from './deployed-version.ts';
+import { describeLeftOut, type FailedMigration, failsByItself, findFailedMigration } from './failed-migration.ts';
 import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
@@ -106,6 +107,8 @@ export class Trial {
   /** The settings that the copy lacks only because Windlass does not know them. With any, the rehearsal cannot pass. */
   #unknown: readonly string[] = [];
   #failedMigration: FailedMigration | null = null;
+  /** Set if the update does not come up, and the failure of the version before it is no sign that isolation is why. */
+  #isOwnFailure = false;
   /** The one-shots of the version before the update that have failed on the copy, which was started without them. */
   #skippedOneShots: readonly string[] = [];
 
@@ -162,7 +165,11 @@ export class Trial {
     followLive();
 
     this.#step = 'catch-up';
-    await this.#catchUp(contexts, member, planned, purpose);
+    const deployed = await reloadDeployedVersion(ctx, planned, signal);
+    const hasComeUp = copies.fault === null || ctx.deps.state.stack.answers.get(stack) !== null;
+    await this.#catchUp(contexts, member, planned, deployed, purpose);
+    // A new secret or a failed release can break the old version on the copy. Earlier copies are then the measure.
+    const usesEarlierCopies = hasComeUp && (deployed?.hasNewValues || mayHoldFailedUpdate(ctx.deps, member.manifest));
 
     this.#step = 'isolate';
     const { store } = ctx.deps;
@@ -188,8 +195,13 @@ export class Trial {
       .filter(
         (name) => !withDependencies(purpose.update.project, [name]).some((one) => purpose.subjects.includes(one)),
       );
+    const update = { planned, copy: evaluated, subjects: purpose.subjects, leftOut };
     if (this.#earlierFault) {
-      if (!isUpdate) throw this.#earlierFault;
+      // With the new values, the copy has already tried the update.
+      if (usesEarlierCopies && deployed?.hasNewValues && !hasPendingChange(evaluated))
+        this.#isOwnFailure = await failsByItself(update, this.#earlierFault);
+      if (this.#isOwnFailure) this.#step = 'start';
+      if (!isUpdate || this.#isOwnFailure) throw this.#earlierFault;
       note?.('the version before the update does not come up on the copy; trying the update anyway');
       this.#gaps = [...this.#gaps, `the version before the update did not come up: ${this.#earlierFault.message}`];
     }
@@ -202,6 +214,7 @@ export class Trial {
     const answers = new AnswerWatch(isolated, planned, this.#options);
     this.#answers = answers;
     await answers.askBefore(ctx, store.applied(this.#copy)!.desired, this.#earlierFault === null);
+    if (usesEarlierCopies) answers.preferEarlierCopies();
     await this.#tables.countBefore(isolated, store.applied(this.#copy)!.desired, databases, signal);
 
     note?.(`updating ${this.#copy} to ${this.#subject.revision.slice(0, 7)}`);
@@ -217,7 +230,7 @@ export class Trial {
     };
     if (this.#update.failure) {
       const { fault } = this.#update.failure;
-      const update = { planned, copy: evaluated, subjects: purpose.subjects, leftOut };
+      this.#isOwnFailure = usesEarlierCopies && (await failsByItself(update, fault));
       this.#failedMigration = await findFailedMigration(update, fault);
       await fail(fault);
     }
@@ -236,7 +249,7 @@ export class Trial {
 
     this.#step = 'ask';
     const healthchecks = await listHealthchecks(isolated, desired);
-    await answers.compare(evaluated).finally(() => {
+    await answers.compare(evaluated, this.#bystanders).finally(() => {
       this.#evidence = { hasTests, healthchecks, answers: answers.answers };
     });
   }
@@ -291,7 +304,13 @@ export class Trial {
   }
 
   /** Updates the copy from the archived version to the deployed one, because the real update will start from there. */
-  async #catchUp(contexts: CopyContexts, member: Member, planned: EvaluatedStack, purpose: CopyPurpose): Promise<void> {
+  async #catchUp(
+    contexts: CopyContexts,
+    member: Member,
+    planned: EvaluatedStack,
+    reloaded: ReloadedVersion | null,
+    purpose: CopyPurpose,
+  ): Promise<void> {
     const { applied, index, health } = planned;
     const { signal, note } = this.#options;
     // Without a pending change, the way from the archive to the deployed version is the update to rehearse.
@@ -300,7 +319,9 @@ export class Trial {
     const pins = readAppliedImages(applied, index);
     const hasSameImages = images.every(({ service, imageId }) => imageId === (pins[service]?.id ?? null));
     if (hasSameImages && revision?.commit === applied.revision) return;
-    const deployed = await loadDeployedSubject(this.#ctx, applied, signal);
+    // If the update brings nothing but new values, the copy would get them here and leave nothing to compare.
+    if (reloaded?.hasNewValues && reloaded.resolved.desired.digest === planned.resolved.desired.digest) return;
+    const deployed = reloaded ?? (await loadDeployedSubject(this.#ctx, applied, signal));
     const evaluated = await planCopyUpdate(contexts, member, deployed, pins, signal);
     if (evaluated.diff.changes.length === 0) return;
     note?.(`updating ${this.#copy} to the deployed ${applied.revision.slice(0, 7)}`);
@@ -316,7 +337,8 @@ export class Trial {
       },
     });
     // If both the archived and the live version work, the copy has failed in getting from one to the other.
-    if (started.fault && !this.#earlierFault && health.state !== 'failed') throw started.fault;
+    if (started.fault && !this.#earlierFault && health.state !== 'failed' && !reloaded?.hasNewValues)
+      throw started.fault;
     if (started.fault) acceptBrokenCopy(contexts.isolated, started.evaluated, started.fault);
     this.#earlierFault = started.fault;
   }
@@ -409,7 +431,7 @@ export class Trial {
   /** Says why the update may not be to blame for the error, or returns null. */
   #findExcuse(fault: Fault): string | null {
     const migration = this.#failedMigration;
-    if (!STEPS_WITHOUT_DATA.includes(this.#step)) {
+    if (!STEPS_WITHOUT_DATA.includes(this.#step) && !this.#isOwnFailure) {
       // The version before fails on data that a failed release has migrated, so there its failure says nothing of the isolation.
       const isExplained = this.#members.some(
         ({ stack, manifest }) => stack === this.#subject.stack && followsFailedRelease(this.#ctx.deps, manifest),
@@ -423,7 +445,9 @@ export class Trial {
         this.#skippedOneShots.includes(findFailedOneShotName(fault) ?? String(fault.data['service']))
       )
         return `${fault.message}, as it did before the update. ${explainIsolation(this.#taken)}`;
-      if (this.#bystanders.includes(String(fault.data['service'])))
+      // A proxy passes on the error of an application that it does not name in `depends_on`.
+      const hasBadPage = this.#evidence?.answers.some(({ verdict, after }) => verdict === 'failed' && after !== null);
+      if (this.#bystanders.includes(String(fault.data['service'])) && !hasBadPage)
         return `${fault.message}, but the update does not change it. ${explainIsolation(this.#taken)}`;
     }
     const preparation = PREPARATIONS[this.#step];

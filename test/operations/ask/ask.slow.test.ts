@@ -100,6 +100,8 @@ describe('a rehearsal', () => {
     it.each([
       ['fails if it moves', () => OK, { 8080: page(200) }, 80, 'failed'],
       ['passes if the route moves with it', () => OK, { 8080: page(200) }, 8080, 'passed'],
+      ['fails if only the route moves', () => OK, OK, 81, 'failed'],
+      ['passes if the route moves to another open port', () => BOTH, BOTH, 9090, 'passed'],
       ['fails if only the metrics port is left', () => BOTH, { 9090: page(200) }, 80, 'failed'],
       ['waits until it opens after the metrics port', lateWeb, { ...BOTH, 80: page(500) }, 80, 'failed'],
     ])('%s', async (_what, before, after, port, outcome) => {
@@ -117,6 +119,26 @@ describe('a rehearsal', () => {
       );
       expect(result.outcome).toBe(outcome);
     });
+  });
+
+  it.each([
+    ['passes on the error of the application', { 9000: () => 'other' }, { 80: page(500) }, 'failed'],
+    ['falls silent beside an error', { 80: page(503) }, {}, 'failed'],
+    ['falls silent by itself', OK, {}, 'inconclusive'],
+  ])('judges a proxy that has lost a capability and %s', async (_what, web, proxy, outcome) => {
+    const { sim, world, commands, call } = await deploy(() => OK, 'timeout: 90s\nask: { db: { wait: 5s } }');
+    const push = (version) =>
+      sim.source.push({ 'shop/compose.yaml': compose(version).replace('db: {', 'db: { cap_add: [NET_ADMIN],') });
+    push(2);
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    sim.world.serve = ({ name }) => {
+      const isUpdated = /VERSION\W+3/.test(JSON.stringify(sim.world.container('shop-drill-web-1').spec.settings));
+      if (name.includes('-db-')) return isUpdated ? proxy : OK;
+      return isUpdated || !web[80] ? web : OK;
+    };
+    const subject = createSubject(world.ctx, stack, push(3));
+    const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+    expect(result).toMatchObject({ outcome, code: 'ANSWER_FAILED' });
   });
 
   it('takes no longer for good answers or for a service that does not listen', async () => {
@@ -241,6 +263,30 @@ describe('the live stack', () => {
     await fleet.until(() => fleet.runs(3));
   });
 
+  it('fails the deploy if only a metrics port still answers', async () => {
+    const fleet = await failRelease('timeout: 60s', ({ version, isCopy }) =>
+      version === 3 && !isCopy ? { 9090: page(200) } : { ...OK, 9090: page(200) },
+    );
+    expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
+  });
+
+  it.each([
+    ['an error', { 80: page(500) }, 'failed'],
+    ['a good answer', OK, 'succeeded'],
+    ['another port', { 8080: page(200) }, 'succeeded'],
+  ])('judges %s although the rehearsal was inconclusive', async (_what, after, outcome) => {
+    const fleet = await deploy(({ version, isCopy }) => {
+      if (version === 3 && isCopy) throw new Fault('ENGINE_REFUSED', 'no exec');
+      return version === 3 ? after : OK;
+    }, 'safeUpdates: when-possible');
+    await fleet.startController();
+    const commit = fleet.release(3);
+    const findRun = () => fleet.listRuns('deploy').find((run) => run.revision === commit && run.outcome !== 'running');
+    await fleet.until(findRun);
+    expect(findRun().outcome).toBe(outcome);
+    expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
+  });
+
   it('lets a fix end the wait for an answer', async () => {
     const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
     await fleet.startController();
@@ -255,6 +301,58 @@ describe('the live stack', () => {
     await fleet.startController();
     fleet.release(3);
     expect(await fleet.within(30_000, () => fleet.runs(3))).toBe(true);
+  });
+});
+
+describe('a new secret', () => {
+  /** Leaves the newest archive one release behind, as each gated update does. The data holds the right password. */
+  async function prepare() {
+    const fleet = await deploy(() => OK);
+    const { sim, world, commands, call } = fleet;
+    const apply = async (version, password, script = 'sleep infinity') => {
+      await sim.deps.vault.put('password', 'fleet', password);
+      await sim.deps.vault.put('script', 'fleet', script);
+      const vars = 'vars: { PASSWORD: "ref+vault://password", SCRIPT: "ref+vault://script" }';
+      sim.source.push({
+        'shop/stack.yaml': `${HEAD}safeUpdates: when-possible\n${vars}\n`,
+        'shop/compose.yaml': compose(version).replace(
+          'environment: {',
+          'command: [sh, -c, $SCRIPT], environment: { PASSWORD: $PASSWORD,',
+        ),
+      });
+      await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+      return sim.deps.store.attempt(stack)?.lastFault.code ?? 'deployed';
+    };
+    world.data.set('shop_data', 'first-password');
+    await apply(3, 'first-password');
+    await sim.run(commands.backups.create({ stack }, call));
+    sim.world.serve = ({ name, spec }) => {
+      if (name.includes('-db-')) return {};
+      const [mount] = sim.world.container(name.replace('web', 'db')).spec.mounts;
+      const settings = JSON.stringify(spec.settings);
+      return { 80: page(settings.includes(world.data.get(mount.name)) && !/VERSION\W+9/.test(settings) ? 200 : 500) };
+    };
+    expect(await apply(4, 'first-password')).toBe('deployed');
+    expect(listVerdicts(fleet.listRuns('rehearsal')[0].rehearsal)).toEqual(['same']);
+    return { world, apply };
+  }
+
+  it.each([
+    ['a server error', 4, 'wrong-password', undefined],
+    ['a server error, beside a release', 5, 'wrong-password', undefined],
+    ['a crash', 4, 'first-password', 'echo denied; exit 1'],
+    ['a crash, beside a release', 5, 'first-password', 'echo denied; exit 1'],
+  ])('is held if it causes %s, and does not spoil the next rehearsals', async (_what, version, password, script) => {
+    const { apply } = await prepare();
+    expect(await apply(version, password, script)).toBe('REHEARSAL_FAILED');
+    expect(await apply(9, 'first-password')).toBe('REHEARSAL_FAILED');
+    expect(await apply(6, 'first-password')).toBe('deployed');
+  });
+
+  it('passes if the live data has got it since the last backup', async () => {
+    const { world, apply } = await prepare();
+    world.data.set('shop_data', 'second-password');
+    expect(await apply(4, 'second-password')).toBe('deployed');
   });
 });
 

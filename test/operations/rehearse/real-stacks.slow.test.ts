@@ -406,6 +406,21 @@ describe('a migration that fails where the old version does not come up', () => 
   });
 });
 
+describe('an application that migrates as it starts, after a failed release was backed up', () => {
+  it.each([
+    ['holds a fix that crashes', {}, 'failed'],
+    ['excuses a crash if the service has lost a capability', { cap_add: ['NET_ADMIN'] }, 'inconclusive'],
+  ])('%s', async (_what, app, outcome) => {
+    const t = await deployShop({ app, settings: { safeUpdates: 'when-possible' } });
+    t.breakService('shop/app');
+    expect(await t.apply()).not.toBeNull();
+    await t.backUp();
+    t.breakService('shop-drill/app');
+    await t.apply({ version: 3 });
+    expect(t.listRuns('rehearsal')[0].rehearsal.outcome).toBe(outcome);
+  });
+});
+
 describe('a `pre_start` hook', () => {
   const withHook = (script) => ({ app: { pre_start: [{ command: ['sh', '-c', script] }] } });
 

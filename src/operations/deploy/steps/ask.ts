@@ -32,13 +32,17 @@ export async function askBeforeUpdate(
   rehearsed: readonly ComparedAnswer[],
   { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
 ): Promise<void> {
-  const { store } = run.deps;
+  const { store, state } = run.deps;
   const live = findLiveStack(run.ctx, evaluated.name);
-  if (!live || !evaluated.applied || rehearsed.length === 0) return;
+  // An update that did not come up on the copy needs the question most. Earlier copies then show the ports.
+  const assumed = (state.stack.answers.get(evaluated.name) ?? []).filter(
+    ({ service }) => !rehearsed.some((one) => one.service === service),
+  );
+  if (!live || !evaluated.applied || rehearsed.length + assumed.length === 0) return;
   // After a failed attempt, the live stack may run a broken version, whose answers would excuse the same fault again.
   let before = store.attempt(evaluated.name)?.answers?.before;
   if (!before) {
-    const ofOldCopy = listSide(rehearsed, 'before');
+    const ofOldCopy = [...listSide(rehearsed, 'before'), ...assumed];
     const asking = (await listServices(evaluated, evaluated.applied.desired)).map((service) => {
       const ports = selectAnswers(ofOldCopy, service).map(({ answer }) => answer);
       return withClient(live, service, signal, (client) => client.ask(ports, [], OLD_PAGE_TIMEOUT_MS)).catch(
@@ -55,9 +59,10 @@ export async function askBeforeUpdate(
   const ofCopy = listSide(
     rehearsed.map((one) => ({ ...one, after: one.after ?? one.before })),
     'after',
-  );
+  ).concat(assumed);
+  const untried = [...new Set(assumed.map(({ service }) => service))];
   const attempt = store.attempt(evaluated.name);
-  if (attempt) store.putAttempt({ ...attempt, answers: { ...attempt.answers, before, ofCopy } });
+  if (attempt) store.putAttempt({ ...attempt, answers: { ...attempt.answers, before, ofCopy, untried } });
 }
 
 function storeFailure({ deps: { store } }: DeployRun, stack: string, answers: readonly ComparedAnswer[]): void {
@@ -73,11 +78,12 @@ function storeFailure({ deps: { store } }: DeployRun, stack: string, answers: re
 export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => number): Step<DeployTarget> {
   const loadQuestion = async ({ cache }: StepContext, stack: string) => {
     const evaluated = await getEvaluation(run, { cache, fresh: false }, stack);
-    const { before = [], ofCopy = [] } = (evaluated.safeguards && run.deps.store.attempt(stack)?.answers) || {};
+    const stored = evaluated.safeguards && run.deps.store.attempt(stack)?.answers;
+    const { before = [], ofCopy = [], untried = [] } = stored || {};
     const comparable = before.filter(
       ({ service, answer }) => !isServerError(answer) && ofCopy.some((one) => one.service === service),
     );
-    return { evaluated, before: comparable, ofCopy };
+    return { evaluated, before: comparable, ofCopy, untried };
   };
   return {
     name: 'ask',
@@ -87,13 +93,13 @@ export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => nu
     check: (ctx, { payload }) => ctx.cache.get(askedKey.at(payload.stack)) === true,
     async execute(ctx, { payload }) {
       run.scheduler.releaseWorker(payload.stack);
-      const { evaluated, before, ofCopy } = await loadQuestion(ctx, payload.stack);
+      const { evaluated, before, ofCopy, untried } = await loadQuestion(ctx, payload.stack);
       const live = { ctx: run.ctx.forStack(evaluated.stack), desired: evaluated.resolved.desired };
       const services = (await listServices(evaluated, live.desired)).filter(
         (service) => selectAnswers(before, service).length > 0 && selectAnswers(ofCopy, service).length > 0,
       );
       const note = (line: string): void => ctx.note(line);
-      const question = { before, ofCopy, timeoutMs: getTimeout(payload.stack), signal: ctx.signal, note };
+      const question = { before, ofCopy, untried, timeoutMs: getTimeout(payload.stack), signal: ctx.signal, note };
       const later = await compareLaterAnswers(live, services, question);
       const fault = findAnswerFault(later.answers);
       if (fault) {

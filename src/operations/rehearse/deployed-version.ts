@@ -1,0 +1,41 @@
+// Loads the deployed version for a rehearsal. Secrets and host files have no history, so that version gets their
+// present values, in a backup as on the copy. A wrong new password therefore breaks the old version there too.
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { Fault } from '../../core/fault.ts';
+import { followsFailedRelease } from '../archive/unfinished-deploy.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+
+const MAX_SEARCHED_RUNS = 1_000;
+
+export interface ReloadedVersion extends HookSubject {
+  /** Whether a secret or host file has changed since the deploy. */
+  readonly hasNewValues: boolean;
+}
+
+/** Returns null if the stack is not deployed, or if its deployed commit can no longer be resolved. */
+export async function reloadDeployedVersion(
+  ctx: OperationContext,
+  { applied }: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<ReloadedVersion | null> {
+  if (!applied) return null;
+  try {
+    const deployed = await loadDeployedSubject(ctx, applied, signal);
+    return { ...deployed, hasNewValues: deployed.resolved.desired.digest !== applied.desired.digest };
+  } catch (error) {
+    if (signal.aborted || !(error instanceof Fault || error instanceof InvalidStack)) throw error;
+    return null;
+  }
+}
+
+/** Whether the archive may hold the migration of a failed release, or the values of an update that the gate has held. */
+export function mayHoldFailedUpdate(deps: Dependencies, manifest: Manifest): boolean {
+  const lastDeploy = deps.store
+    .runs({ stack: manifest.stack, limit: MAX_SEARCHED_RUNS })
+    .find(({ operation, startedAtMs }) => operation === 'deploy' && startedAtMs <= manifest.madeAtMs);
+  return lastDeploy?.outcome === 'failed' || followsFailedRelease(deps, manifest);
+}
