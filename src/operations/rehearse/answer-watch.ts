@@ -1,6 +1,7 @@
 // Compares the answers of a rehearsal's copy before and after the update.
 import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { ComparedAnswer } from '../../core/ask/evidence.ts';
+import { findRenames } from '../../core/ask/renames.ts';
 import { type AskedService, listAskedServices } from '../../core/ask/settings.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -82,9 +83,11 @@ export class AnswerWatch {
   }
 
   async #compareServices(updated: EvaluatedStack, group: readonly AskedService[]): Promise<void> {
-    const { stack } = this.#planned;
+    const { stack, applied, resolved } = this.#planned;
     const { signal, note } = this.#options;
-    const { answers: before, missingPorts, obstacles } = this.#before;
+    const { answers, missingPorts, obstacles } = this.#before;
+    const renames = findRenames(applied?.desired.services ?? [], resolved.desired.services);
+    const before = answers.map((one) => ({ ...one, service: renames.get(one.service) ?? one.service }));
     const copy = { ctx: this.#isolated, desired: updated.resolved.desired };
     const hasAnswered = (name: string): boolean => before.some(({ service }) => service === name);
     // A service that ran without speaking HTTP has nothing to compare.

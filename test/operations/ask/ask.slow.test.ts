@@ -141,6 +141,18 @@ describe('a rehearsal', () => {
     expect(result).toMatchObject({ outcome, code: 'ANSWER_FAILED' });
   });
 
+  it.each([
+    ['compares a renamed service with its old self', 'web:2', 'failed'],
+    ['does not take another program for a renamed service', 'busybox:1', 'passed'],
+  ])('%s', async (_what, image, outcome) => {
+    const { sim, world } = await deploy(({ version }) => (version < 3 ? OK : { 80: page(500) }));
+    const renamed = compose(3).replace('web: {', 'site: {').replace('web:1', image);
+    const subject = createSubject(world.ctx, stack, sim.source.push({ 'shop/compose.yaml': renamed }));
+    const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+    expect(result.outcome).toBe(outcome);
+    expect(result.evidence.answers).toMatchObject([{ service: 'site', after: { status: 500 } }]);
+  });
+
   it('takes no longer for good answers or for a service that does not listen', async () => {
     const { result: asked } = await rehearseChange(OK, OK);
     const { result: mute } = await rehearseChange({}, {});
