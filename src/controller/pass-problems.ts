@@ -4,7 +4,7 @@ import { WAITING_REASON } from '../core/request/lifecycle.ts';
 import { FLEET } from '../core/state/stack-id.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
 import { isRejectionReason } from '../core/status/rejection.ts';
-import { listReplicaStatuses } from '../operations/archive/replicate.ts';
+import { listReplicaStatuses } from '../operations/archive/replica-status.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { listJobStatuses } from '../operations/jobs/job-schedule.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';

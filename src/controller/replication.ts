@@ -5,12 +5,8 @@ import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { pruneReplicaIfDue } from '../operations/archive/prune-replica.ts';
 import { hasOwnRetention, type RetainingReplica } from '../operations/archive/replica-retention.ts';
-import {
-  canRepairMainStore,
-  isReplicaBehind,
-  listReplicaStatuses,
-  replicateAndRecord,
-} from '../operations/archive/replicate.ts';
+import { canRepairMainStore, isReplicaBehind, listReplicaStatuses } from '../operations/archive/replica-status.ts';
+import { replicateAndRecord } from '../operations/archive/replicate.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { ArchiveStoreEntry } from '../ports/archive-store.ts';

@@ -3,14 +3,9 @@
 import type { Fault } from '../../core/fault.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { ArchiveCopyResult } from '../../operations/archive/copy-archive.ts';
-import {
-  fetchFromReplica,
-  listReplicaStatuses,
-  type ReplicaStatus,
-  type ReplicationResult,
-  replicateAndRecord,
-  requireReplica,
-} from '../../operations/archive/replicate.ts';
+import { fetchFromReplica } from '../../operations/archive/repair-archives.ts';
+import { listReplicaStatuses, type ReplicaStatus } from '../../operations/archive/replica-status.ts';
+import { type ReplicationResult, replicateAndRecord, requireReplica } from '../../operations/archive/replicate.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { withTransferMeter } from '../../operations/transfer-meter.ts';
 import type { Call, Detailed } from '../call.ts';

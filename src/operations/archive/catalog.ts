@@ -33,7 +33,8 @@ import {
   recordPrunedCopy,
   recordReplicaRetention,
 } from './replica-retention.ts';
-import { listReplicaStatuses, requireReplica } from './replicate.ts';
+import { listReplicaStatuses } from './replica-status.ts';
+import { requireReplica } from './replicate.ts';
 import { clearDamage, clearVerification, findDamage, verifyAndRecord } from './verification-records.ts';
 
 /** How many history entries are searched to find the stack of an unreadable archive. */

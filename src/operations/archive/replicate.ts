@@ -1,69 +1,19 @@
-// Copies missing archives to a replica, fetches them back, repairs each store from the other, and tracks each
-// replica's status. It never deletes archives.
+// Copies missing and damaged archives to a replica, and records the result. It never deletes archives.
 
-import { readManifest } from '../../core/archive/manifest.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
-import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
-import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
-import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
-import { listSkippedCopies, updateSkippedCopies } from './replica-retention.ts';
+import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
+import { updateSkippedCopies } from './replica-retention.ts';
+import { isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
-
-export interface ReplicaStatus {
-  readonly name: string;
-  /** When replication last succeeded, or null if it never has. */
-  readonly lastMs: number | null;
-  readonly failing: FailingReplica | null;
-  /** The IDs of the archives that the replica is known to have. */
-  readonly has: ReadonlySet<string>;
-  /** The IDs of the archives that the replica does not get, because it would not keep them. */
-  readonly skipped: ReadonlySet<string>;
-}
-
-/** Reads only the stored state and contacts no replica. */
-export function listReplicaStatuses({
-  archives,
-  state,
-}: Pick<Dependencies, 'archives' | 'state'>): readonly ReplicaStatus[] {
-  return (archives?.replicas ?? []).map((replica) => ({
-    name: replica.name,
-    lastMs: state.archive.replicatedAtMs.get(replica.name),
-    failing: state.archive.replicaFailures.get(replica.name),
-    has: new Set(listKnownCopies(state, replica.name)),
-    skipped: listSkippedCopies(state, replica),
-  }));
-}
-
-export const isReplicaBehind = (state: State, status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
-  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry, status.skipped));
-
-/** Returns true if the replica has an archive that is damaged in the main store. */
-export const canRepairMainStore = (
-  state: State,
-  status: ReplicaStatus,
-  listed: readonly ArchiveStoreEntry[],
-): boolean => listed.some((entry) => status.has.has(entry.id) && isDamagedInMainStore(state, entry));
-
-const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
-  entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
-
-/**
- * Whether replicas should get this archive. Safety archives and the `skipped` backups, which the replica would not
- * keep, are left out unless a stack was restored from one, which makes it the last state of that stack.
- */
-const shouldReplicate = (state: State, entry: ArchiveStoreEntry, skipped: ReadonlySet<string>): boolean =>
-  entry.kind === 'archive'
-    ? (entry.purpose === 'backup' && !skipped.has(entry.id)) ||
-      parseArchivePin(state.archive.pins.get(entry.id) ?? '')?.kind === 'restored'
-    : entry.kind === 'group';
 
 export interface ReplicationResult extends ArchiveCopyResult {
   readonly replica: string;
@@ -80,16 +30,6 @@ export interface ReplicateOptions extends TransferListeners {
    */
   readonly ids?: readonly string[];
 }
-
-/** These errors affect a single archive, so the run continues with the next one. */
-const PER_ARCHIVE_ERRORS: ReadonlySet<string> = new Set([
-  'ARCHIVE_MISSING',
-  'ARCHIVE_DAMAGED',
-  'ARCHIVE_INVALID',
-  'ARCHIVE_HOSTILE',
-  'ARCHIVE_TOO_NEW',
-  'ARCHIVE_UNTRUSTED',
-]);
 
 /** Copies the missing archives, newest first. Progress is stored after each one, so it survives a later error. */
 export async function replicate(
@@ -176,36 +116,6 @@ export async function replicate(
   return { replica: replica.name, ...sum, archives: copied, failures };
 }
 
-const isDamage = ({ code }: Fault): boolean => code === 'ARCHIVE_DAMAGED' || code === 'ARCHIVE_MISSING';
-
-async function confirmRepair(
-  deps: Dependencies,
-  { name, store }: Replica,
-  id: string,
-  signal: AbortSignal,
-): Promise<void> {
-  if ((await verifyAndRecord(deps, store, id, signal, name)).wrong.length > 0)
-    throw new Fault('ARCHIVE_DAMAGED', 'its copy is still damaged after it was written again');
-}
-
-/** Returns the reason why the replica's copy is of no use, or null once the archive is repaired. */
-async function repairMainStore(
-  deps: Dependencies,
-  replica: Replica,
-  id: string,
-  signal: AbortSignal,
-): Promise<Fault | null> {
-  try {
-    await fetchFromReplica(deps, replica, id, signal);
-    return null;
-  } catch (error) {
-    const fault = asFault(error, 'ARCHIVE_FAILED');
-    if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
-    if (isDamage(fault)) await verifyAndRecord(deps, replica.store, id, signal, replica.name).catch(ignoreFault);
-    return fault;
-  }
-}
-
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>
   (await store.list()).some((entry) => entry.id === id);
 
@@ -243,36 +153,6 @@ export async function replicateAndRecord(
   };
   state.archive.replicaFailures.put(replica.name, failing);
   return { done, fault, shouldReport: previous?.code !== fault.code };
-}
-
-/**
- * Copies an archive from a replica to the primary store and repairs damaged blobs. `extraKeys` are trusted for this
- * call only. Throws ARCHIVE_UNTRUSTED or a store's Fault.
- */
-export async function fetchFromReplica(
-  deps: Dependencies,
-  replica: Replica,
-  id: string,
-  signal: AbortSignal,
-  extraKeys: readonly string[] = [],
-  report?: ReportBytes,
-): Promise<ArchiveCopyResult> {
-  const { archives, clock } = deps;
-  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
-  const to = archives.own ?? archives.store;
-  const copied = await copyArchive(id, {
-    from: replica.store,
-    to,
-    check: (bytes, signature) => archives.check(bytes, signature, extraKeys),
-    sleep: (ms, sleepSignal) => clock.sleep(ms, sleepSignal),
-    signal,
-    repair: true,
-    report,
-  });
-  const parsed = readManifest((await to.manifest(id)).bytes);
-  const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
-  for (const archiveId of [id, ...members]) deps.state.archive.damagedAtMs.delete(archiveId);
-  return copied;
 }
 
 /** Throws USAGE, listing the configured replicas, if the name is unknown. */

@@ -7,7 +7,7 @@ import type { RequestSummary } from '../../core/request/summary.ts';
 import { listSharedPlaces } from '../../core/storage/shared-places.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
-import { listReplicaStatuses } from '../archive/replicate.ts';
+import { listReplicaStatuses } from '../archive/replica-status.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { MAX_REQUESTS, selectRequests } from '../requests/select-requests.ts';

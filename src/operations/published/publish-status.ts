@@ -7,7 +7,7 @@ import { sha256 } from '../../engine/digest.ts';
 import type { StatusWriter } from '../../ports/status-ref.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { StatusPublication } from '../../state/records/status-publication.ts';
-import { listReplicaStatuses } from '../archive/replicate.ts';
+import { listReplicaStatuses } from '../archive/replica-status.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { collectStatus, getStatusIdentity } from './collect-status.ts';

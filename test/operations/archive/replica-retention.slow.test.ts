@@ -10,7 +10,7 @@ import type { RetentionPolicy } from '../../../src/core/archive/retention.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { recordRetention } from '../../../src/operations/archive/record-retention.ts';
-import { listReplicaStatuses } from '../../../src/operations/archive/replicate.ts';
+import { listReplicaStatuses } from '../../../src/operations/archive/replica-status.ts';
 import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { chunksOf } from '../../adapters/archive/store-fixture.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';

@@ -11,12 +11,9 @@ import { withReplicas } from '../../../src/adapters/archive/with-replicas.ts';
 import { Replication } from '../../../src/controller/replication.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import {
-  fetchFromReplica,
-  listReplicaStatuses,
-  replicate,
-  replicateAndRecord,
-} from '../../../src/operations/archive/replicate.ts';
+import { fetchFromReplica } from '../../../src/operations/archive/repair-archives.ts';
+import { listReplicaStatuses } from '../../../src/operations/archive/replica-status.ts';
+import { replicate, replicateAndRecord } from '../../../src/operations/archive/replicate.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { collectStatus } from '../../../src/operations/published/collect-status.ts';
