@@ -1,9 +1,10 @@
 // Runs generated histories against the built program. docs/design/testing.md describes the variables.
-import { afterAll, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { parseSeeds } from '../simulation/seeds.ts';
 import { createProjectVariant } from './generated-project.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
 import { SHOP_VARIANT } from './shop/variant.ts';
+import { runStoreHistory } from './store/store-history.ts';
 import { isProtectedSeed } from './system/protection.ts';
 import { SLOWDOWN } from './system/slowdown.ts';
 
@@ -23,7 +24,7 @@ const VARIANTS = [
 
 const shrinks = Boolean(process.env.WINDLASS_SHRINK);
 const keepsFailure = Boolean(process.env.WINDLASS_KEEP);
-const hasSelection = VARIANTS.some(({ variable }) => process.env[variable]);
+const hasSelection = process.env.WINDLASS_STORE_SEEDS || VARIANTS.some(({ variable }) => process.env[variable]);
 const outcomes: Outcome[] = [];
 
 for (const { subject, variant, variable, byDefault } of VARIANTS) {
@@ -46,6 +47,14 @@ for (const { subject, variant, variable, byDefault } of VARIANTS) {
       shrinks ? 0 : 1_800_000 * SLOWDOWN,
     );
 }
+
+const storeSeeds = hasSelection ? process.env.WINDLASS_STORE_SEEDS : '14';
+for (const seed of storeSeeds ? parseSeeds('WINDLASS_STORE_SEEDS', storeSeeds) : [])
+  it.concurrent(
+    `seed ${seed} on the stores leaves good archives that restore`,
+    async () => expect(await runStoreHistory(seed, 'short')).toEqual([]),
+    1_800_000 * SLOWDOWN,
+  );
 
 afterAll(() => {
   const names = outcomes.flatMap(({ steps }) => steps.map(({ name }) => name));

@@ -28,7 +28,7 @@ export interface StackStatus {
   readonly lastRun: { readonly operation: string; readonly outcome: string } | null;
 }
 
-const COMMAND = [process.execPath, process.env.WINDLASS ? resolve(process.env.WINDLASS) : PROGRAM];
+export const COMMAND = [process.execPath, process.env.WINDLASS ? resolve(process.env.WINDLASS) : PROGRAM];
 
 export const findCondition = (status: StackStatus | null, type: string): Condition | undefined =>
   status?.conditions.find((condition) => condition.type === type);

@@ -1,0 +1,75 @@
+// Compares what the controller says of its stores with what plain restic gets out of them. Each function returns the
+// faults that it finds.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { measureFolder } from './disk.ts';
+import { PlainStore } from './plain-store.ts';
+import { type ListedArchive, STORES, type StoreName, type StoreWorld } from './world.ts';
+
+export type GoodArchives = Record<StoreName, ReadonlySet<string>>;
+
+const MAX_SIZE_PERCENT = 130;
+
+const isGood = ({ kind, damagedAtMs }: ListedArchive): boolean => kind === 'archive' && damagedAtMs === null;
+const toIds = (archives: readonly ListedArchive[]) => new Set(archives.map(({ id }) => id));
+
+export class StoreJudge {
+  readonly #world: StoreWorld;
+  /** What the controller called good in each store at the last judgement. */
+  #good: GoodArchives = { main: new Set(), offsite: new Set() };
+
+  constructor(world: StoreWorld) {
+    this.#world = world;
+  }
+
+  /** Judges the stores after an undisturbed night, in which the controller has checked them. */
+  async judgeArchives(): Promise<string[]> {
+    const world = this.#world;
+    const listed = { main: await world.listArchives('main'), offsite: await world.listArchives('offsite') };
+    const hadTwoCopies = new Set(this.#good.main).intersection(this.#good.offsite);
+    const calledCopied = listed.main.filter(({ replicas }) => replicas?.includes('offsite'));
+    this.#good = {
+      main: toIds(listed.main.filter(isGood)),
+      offsite: toIds([...listed.offsite.filter(isGood), ...calledCopied]),
+    };
+    const faults: string[] = [];
+    for (const store of STORES) {
+      for (const id of [...world.contents.keys()].slice(-2))
+        if (!this.#good[store].has(id)) faults.push(`${store} lacks a good copy of the recent archive ${id}`);
+      for (const archive of listed[store])
+        if (!isGood(archive) && hadTwoCopies.has(archive.id))
+          faults.push(`${archive.id} was not repaired in ${store}, although the other store had it`);
+      faults.push(...(await this.#restoreAll(store)));
+    }
+    return faults;
+  }
+
+  async #restoreAll(store: StoreName): Promise<string[]> {
+    const plain = await PlainStore.download(this.#world, store);
+    for (const id of this.#good[store]) {
+      const content = await plain.restore(id).catch((error: Error) => error.message);
+      if (content !== this.#world.contents.get(id))
+        return [`${id} is called good in ${store}, but does not restore equal: ${content.slice(0, 600)}`];
+    }
+    return [];
+  }
+
+  /** The stack's name must stand for the archive that was made last. */
+  async judgeLatest(): Promise<string[]> {
+    const { folder, stack, day } = this.#world;
+    const target = join(folder, `extracted-${day}`);
+    await this.#world.command('backups', 'extract', stack, 'data/day', '--to', target);
+    const archived = readFileSync(join(target, 'day'), 'utf8');
+    return archived === String(day) ? [] : [`the latest archive is that of day ${archived}`];
+  }
+
+  async judgeSpace(store: StoreName, note: (text: string) => void): Promise<string[]> {
+    const { contents, disks } = this.#world;
+    const kept = [...this.#good[store]];
+    const freshBytes = await (await PlainStore.download(this.#world, store)).measureFresh(kept);
+    const percent = Math.ceil((100 * measureFolder(disks[store].store)) / freshBytes);
+    const summary = `${store} keeps ${kept.length} of ${contents.size} archives in ${percent} % of a fresh repository`;
+    note(summary);
+    return percent > MAX_SIZE_PERCENT || kept.length > contents.size / 2 ? [summary] : [];
+  }
+}
